@@ -2,7 +2,7 @@ import { hostLimits, type Steps } from '@dcache/base';
 import { DcacheError } from '@dcache/protocol/commands';
 import type { Words } from './batch.js';
 
-/** Limits for one request. */
+/** Limits for one request. A word is a command name or an argument. */
 const maxCommands = 100_000;
 const maxWords = hostLimits().request.jsonWords;
 /** The number of bytes to parse before yielding to other clients. */
@@ -11,12 +11,15 @@ const stepBytes = 131_072;
 const backslash = 0x5c;
 const letterU = 0x75;
 const doubleQuote = 0x22;
+const spaceCode = 0x20;
+/** The length of a `\uXXXX` escape. */
+const unicodeEscapeBytes = 6;
 /** The top six bits of the two halves of a UTF-16 surrogate pair. */
 const highSurrogatePrefix = 0x36;
 const lowSurrogatePrefix = 0x37;
-const space = /[ \n\r\t]+/y;
+const whitespacePattern = /[ \n\r\t]+/y;
 /** A JSON number or boolean. */
-const literal = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false/y;
+const literalPattern = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false/y;
 
 /**
  * Parses one command, such as `["SET", "a", 1]`, or an array of commands, and runs `onCommand` for each. Yields
@@ -28,20 +31,22 @@ export function* readCommands(body: Buffer, isBatch: boolean, onCommand: (words:
   const json = new JsonTokenizer(body.toString('latin1'), isBatch);
   let commandCount = 0;
   let wordCount = 0;
-  let pauseAt = stepBytes;
-  for (let hasCommand = !isBatch || json.openArray(); hasCommand; hasCommand = isBatch && json.nextElement()) {
+  let nextYieldAt = stepBytes;
+  let hasCommand = isBatch ? json.openArray() : true;
+  while (hasCommand) {
     if (++commandCount > maxCommands) throw tooManyError(maxCommands, 'commands');
     const words: string[] = [];
     for (let hasWord = json.openArray(); hasWord; hasWord = json.nextElement()) {
       if (++wordCount > maxWords) throw tooManyError(maxWords, 'arguments');
-      words.push(json.word());
-      if (json.at < pauseAt) continue;
-      pauseAt = json.at + stepBytes;
+      words.push(json.readWord());
+      if (json.at < nextYieldAt) continue;
+      nextYieldAt = json.at + stepBytes;
       yield;
     }
     yield* onCommand(words);
+    hasCommand = isBatch ? json.nextElement() : false;
   }
-  json.end();
+  json.expectEnd();
 }
 
 function tooManyError(maxCount: number, what: string): DcacheError {
@@ -63,7 +68,8 @@ const hexDigits = Int8Array.from({ length: 256 }, (_, code) =>
 /** Decodes an escape such as `\u00e9`. Returns a negative number if there is no valid escape at this position. */
 function codeUnitAt(bytes: Uint8Array, at: number): number {
   let unit = bytes[at] === backslash && bytes[at + 1] === letterU ? 0 : -1;
-  for (let i = 2; i < 6; i++) unit = (unit << 4) | hexDigits[bytes[at + i] ?? 0]!;
+  // Any -1 sets the sign bit, which survives the remaining shifts.
+  for (let i = 2; i < unicodeEscapeBytes; i++) unit = (unit << 4) | hexDigits[bytes[at + i] ?? 0]!;
   return unit;
 }
 
@@ -80,6 +86,7 @@ function putCharacter(bytes: Uint8Array, at: number, code: number): number {
 /** Decodes escapes and preserves all other bytes, even invalid UTF-8. Returns undefined if an escape is invalid. */
 function decodeEscapes(word: string): string | undefined {
   const bytes = Buffer.from(word, 'latin1');
+  // Decode in place, because an escape is always longer than the bytes that it represents.
   let end = 0;
   for (let at = 0; at < bytes.length; ) {
     if (bytes[at] !== backslash) bytes[end++] = bytes[at++]!;
@@ -89,10 +96,10 @@ function decodeEscapes(word: string): string | undefined {
     } else {
       const unit = codeUnitAt(bytes, at);
       if (unit < 0) return undefined;
-      const low = unit >> 10 === highSurrogatePrefix ? codeUnitAt(bytes, at + 6) : -1;
+      const low = unit >> 10 === highSurrogatePrefix ? codeUnitAt(bytes, at + unicodeEscapeBytes) : -1;
       const isPair = low >> 10 === lowSurrogatePrefix;
       end = putCharacter(bytes, end, isPair ? 0x1_0000 + ((unit & 0x3ff) << 10) + (low & 0x3ff) : unit);
-      at += isPair ? 12 : 6;
+      at += isPair ? 2 * unicodeEscapeBytes : unicodeEscapeBytes;
     }
   }
   return bytes.toString('latin1', 0, end);
@@ -102,6 +109,7 @@ function decodeEscapes(word: string): string | undefined {
 class JsonTokenizer {
   readonly #text: string;
   readonly #isBatch: boolean;
+  /** The offset of the next unread byte. */
   at = 0;
 
   constructor(text: string, isBatch: boolean) {
@@ -122,31 +130,32 @@ class JsonTokenizer {
     throw this.#syntaxError('a comma or ]');
   }
 
-  word(): string {
+  /** Consumes a string, number or boolean, and returns it as text. */
+  readWord(): string {
     if (this.#consume('"')) return this.#readString();
-    literal.lastIndex = this.at;
-    const found = literal.exec(this.#text)?.[0];
+    literalPattern.lastIndex = this.at;
+    const found = literalPattern.exec(this.#text)?.[0];
     if (found === undefined) throw this.#syntaxError('a string, a number or a boolean');
     this.at += found.length;
     return found;
   }
 
-  end(): void {
+  expectEnd(): void {
     this.#skipSpace();
     if (this.at < this.#text.length) throw this.#syntaxError('the end');
   }
 
   #readString(): string {
     const text = this.#text;
-    let isEscaped = false;
+    let hasEscapes = false;
     let end = this.at;
     for (; text.charCodeAt(end) !== doubleQuote; end++) {
       if (end >= text.length) throw this.#syntaxError('a terminated string');
       if (text.charCodeAt(end) !== backslash) continue;
-      isEscaped = true;
+      hasEscapes = true;
       end++;
     }
-    const word = isEscaped ? decodeEscapes(text.slice(this.at, end)) : text.slice(this.at, end);
+    const word = hasEscapes ? decodeEscapes(text.slice(this.at, end)) : text.slice(this.at, end);
     if (word === undefined) throw this.#syntaxError('a string with valid escapes');
     this.at = end + 1;
     return word;
@@ -160,9 +169,9 @@ class JsonTokenizer {
   }
 
   #skipSpace(): void {
-    if (this.#text.charCodeAt(this.at) > 0x20) return;
-    space.lastIndex = this.at;
-    if (space.test(this.#text)) this.at = space.lastIndex;
+    if (this.#text.charCodeAt(this.at) > spaceCode) return;
+    whitespacePattern.lastIndex = this.at;
+    if (whitespacePattern.test(this.#text)) this.at = whitespacePattern.lastIndex;
   }
 
   #syntaxError(what: string): DcacheError {

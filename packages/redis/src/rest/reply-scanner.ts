@@ -12,6 +12,7 @@ export interface ReplyVisitor {
 
 const lineFeed = 0x0a;
 const carriageReturn = 0x0d;
+const crlfBytes = 2;
 /** An incomplete status line longer than this is streamed, if the visitor accepts that. */
 const longLineBytes = 1_024;
 
@@ -22,8 +23,8 @@ export class ReplyScanner {
   readonly #remainingElements: number[] = [];
   #line = '';
   /** The number of bytes remaining in the current bulk string, including its CRLF. */
-  #bulkBytes = 0;
-  #isInStatus = false;
+  #remainingBulkBytes = 0;
+  #isStreamingStatus = false;
 
   constructor(visitor: ReplyVisitor) {
     this.#visitor = visitor;
@@ -31,8 +32,9 @@ export class ReplyScanner {
 
   push(chunk: Buffer): void {
     for (let at = 0; at < chunk.length; )
-      if (this.#isInStatus) at = this.#scanStatus(chunk, at);
-      else at = this.#bulkBytes > 0 ? this.#scanBulk(chunk, at) : this.#scanLine(chunk, at);
+      if (this.#isStreamingStatus) at = this.#scanStatus(chunk, at);
+      else if (this.#remainingBulkBytes > 0) at = this.#scanBulk(chunk, at);
+      else at = this.#scanLine(chunk, at);
   }
 
   /** Streams part of a long status line. Like the other scan methods, returns the next position in the chunk. */
@@ -40,18 +42,18 @@ export class ReplyScanner {
     const end = chunk.indexOf(carriageReturn, at);
     this.#visitor.part(chunk.subarray(at, end === -1 ? chunk.length : end));
     if (end === -1) return chunk.length;
-    this.#isInStatus = false;
+    this.#isStreamingStatus = false;
     // Only the CRLF remains, which is consumed like the end of a bulk string.
-    this.#bulkBytes = 2;
+    this.#remainingBulkBytes = crlfBytes;
     return end;
   }
 
   #scanBulk(chunk: Buffer, at: number): number {
-    const end = Math.min(chunk.length, at + this.#bulkBytes);
-    const contentEnd = Math.min(end, at + this.#bulkBytes - 2);
+    const end = Math.min(chunk.length, at + this.#remainingBulkBytes);
+    const contentEnd = Math.min(end, at + this.#remainingBulkBytes - crlfBytes);
     if (contentEnd > at) this.#visitor.part(chunk.subarray(at, contentEnd));
-    this.#bulkBytes -= end - at;
-    if (this.#bulkBytes === 0) this.#close();
+    this.#remainingBulkBytes -= end - at;
+    if (this.#remainingBulkBytes === 0) this.#closeElement();
     return end;
   }
 
@@ -59,30 +61,37 @@ export class ReplyScanner {
     const end = chunk.indexOf(lineFeed, at);
     this.#line += chunk.toString('latin1', at, end === -1 ? chunk.length : end);
     if (end === -1) {
-      if (this.#visitor.acceptsStatusParts && this.#line.length > longLineBytes && this.#line[0] === '+') {
-        const partialLine = Buffer.from(this.#line, 'latin1');
-        this.#line = '';
-        this.#isInStatus = true;
-        this.#visitor.open('$', '', this.#remainingElements.length);
-        this.push(partialLine.subarray(1));
-      }
+      if (this.#visitor.acceptsStatusParts && this.#line.length > longLineBytes && this.#line[0] === '+')
+        this.#startStreamingStatus();
       return chunk.length;
     }
     const kind = this.#line[0]!;
     const line = this.#line.slice(1, -1);
     this.#line = '';
     this.#visitor.open(kind, line, this.#remainingElements.length);
-    if (kind === '$' && line !== '-1') this.#bulkBytes = Number(line) + 2;
+    if (kind === '$' && line !== '-1') this.#remainingBulkBytes = Number(line) + crlfBytes;
     else if (kind === '*' && Number(line) > 0) this.#remainingElements.push(Number(line));
-    else this.#close();
+    else this.#closeElement();
     return end + 1;
   }
 
+  /** Reports the buffered status line as the start of a bulk string of unknown length, without its leading `+`. */
+  #startStreamingStatus(): void {
+    const partialLine = Buffer.from(this.#line, 'latin1');
+    this.#line = '';
+    this.#isStreamingStatus = true;
+    this.#visitor.open('$', '', this.#remainingElements.length);
+    this.push(partialLine.subarray(1));
+  }
+
   /** Ends the current element, and every array that it completes. */
-  #close(): void {
+  #closeElement(): void {
     const remaining = this.#remainingElements;
     this.#visitor.close(remaining.length);
-    while (remaining.length > 0 && --remaining[remaining.length - 1]! === 0) {
+    while (remaining.length > 0) {
+      const innermost = remaining.length - 1;
+      remaining[innermost]!--;
+      if (remaining[innermost] !== 0) break;
       remaining.pop();
       this.#visitor.close(remaining.length);
     }

@@ -10,26 +10,30 @@ import { setDebugMode } from './debug/mode.js';
 import { evaluate, type GetCommandTable, parseKeyCount, permissionsFromFlags, type ScriptEntries } from './evaluate.js';
 
 const sha1HexLength = 40;
+/** The index of the first key, after the command name, the script and `numkeys`. */
+const firstKeyAt = 3;
 
 /** Defines EVAL or EVALSHA, which differ only in how they identify the script. */
 function defineEval(
   name: 'eval' | 'evalsha',
-  table: GetCommandTable,
+  getTable: GetCommandTable,
   { isReadOnly }: { isReadOnly: boolean },
 ): Definition {
+  const resolve = (sourceOrDigest: Uint8Array, { scripts }: RespServer): Script | undefined =>
+    name === 'eval' ? scripts.findOrParse(sourceOrDigest) : scripts.get(textOf(sourceOrDigest));
+  /** Sharing a script sends it to the other nodes, so that EVALSHA works there too. */
   const resolveAndShare = (args: Arguments, { server }: ScriptEntries): Script => {
-    const script = name === 'eval' ? server.scripts.findOrParse(args[1]!) : server.scripts.get(textOf(args[1]!));
+    const script = resolve(args[1]!, server);
     if (!script) throw new RespError('NOSCRIPT No matching script. Please use EVAL.');
-    // Only clients with write access can send EVAL and EVALSHA.
+    // Only clients with write access can send EVAL and EVALSHA, and they all count as one owner.
     return isReadOnly ? script : shareScript(script, writersOwner, server);
   };
-  // Record the owner, whose memory budget the script counts against, at admission. The client is unknown later, since
-  // the leader runs other nodes' transactions.
+  // A cached script counts against its owner's memory budget. The read-only variants record the owner as soon as the
+  // command is accepted, because it may later run on the leader, which does not know the client.
   const onAdmit = ([, sourceOrDigest]: Arguments, client: RespClient): void => {
     const { server } = client;
     try {
-      const script =
-        name === 'eval' ? server.scripts.findOrParse(sourceOrDigest!) : server.scripts.get(textOf(sourceOrDigest!));
+      const script = resolve(sourceOrDigest!, server);
       if (script) shareScript(script, ownerOf(client), server);
     } catch (error) {
       // The command reports an invalid first line when it runs.
@@ -43,15 +47,16 @@ function defineEval(
   };
   const run = (args: Arguments, entries: ScriptEntries, database: number): RespReply => {
     // As in Redis, a digest of the wrong length is reported before an invalid key count.
-    const keysEnd = name === 'evalsha' && args[1]!.length !== sha1HexLength ? 3 : 3 + parseKeyCount(args);
+    const isMalformedDigest = name === 'evalsha' && args[1]!.length !== sha1HexLength;
+    const keysEnd = firstKeyAt + (isMalformedDigest ? 0 : parseKeyCount(args));
     const source = resolveAndShare(args, entries);
     const { flags } = source;
     const permissions = flags ? permissionsFromFlags(flags, isReadOnly) : { isReadOnly, mayExceed: false };
     return evaluate(
-      { source, keys: args.slice(3, keysEnd), args: args.slice(keysEnd), permissions },
+      { source, keys: args.slice(firstKeyAt, keysEnd), args: args.slice(keysEnd), permissions },
       entries,
       database,
-      table,
+      getTable,
     );
   };
   const declaresNoWrites = ([, script]: Arguments, { scripts }: RespServer): boolean => {
@@ -67,7 +72,7 @@ function defineEval(
 }
 
 /** Implements SCRIPT LOAD. Throws a `RespError` for an invalid script. */
-function load([, , text]: Arguments, client: RespClient): Script {
+function loadScript([, , text]: Arguments, client: RespClient): Script {
   const { scripts } = client.server;
   if (!scripts.cache.find(text!)) scripts.check(scripts.findOrParse(text!));
   return storeScript(text!, ownerOf(client), client.server);
@@ -76,20 +81,24 @@ function load([, , text]: Arguments, client: RespClient): Script {
 /** Runs SCRIPT LOAD before its transaction, so that the other commands can use the script. */
 function beforeExec(args: Arguments, client: RespClient): void {
   try {
-    if (keywordOf(args[1]) === 'LOAD') load(args, client);
+    if (keywordOf(args[1]) === 'LOAD') loadScript(args, client);
   } catch (error) {
     // The command reports this when it runs.
     if (!(error instanceof RespError)) throw error;
   }
 }
 
-function runScriptCommand(args: Arguments, client: RespClient, table: GetCommandTable): RespReply | Promise<RespReply> {
+function runScriptCommand(
+  args: Arguments,
+  client: RespClient,
+  getTable: GetCommandTable,
+): RespReply | Promise<RespReply> {
   const { server } = client;
   const { scripts } = server;
   const subcommand = keywordOf(args[1]);
   switch (subcommand) {
     case 'LOAD': {
-      const { sha } = load(args, client);
+      const { sha } = loadScript(args, client);
       return waitUntilShared(server).then(() => sha);
     }
     case 'EXISTS':
@@ -100,7 +109,7 @@ function runScriptCommand(args: Arguments, client: RespClient, table: GetCommand
         return Number(found !== undefined);
       });
     case 'DEBUG':
-      return setDebugMode(args, client, table);
+      return setDebugMode(args, client, getTable);
     case 'FLUSH':
       if (args.length > 3 || (args.length === 3 && !['SYNC', 'ASYNC'].includes(keywordOf(args[2]))))
         throw new RespError('ERR SCRIPT FLUSH only support SYNC|ASYNC option');
@@ -114,12 +123,12 @@ function runScriptCommand(args: Arguments, client: RespClient, table: GetCommand
   }
 }
 
-export function scriptCommands(table: GetCommandTable): readonly RespCommand[] {
+export function scriptCommands(getTable: GetCommandTable): readonly RespCommand[] {
   return define('scripting', [
-    defineEval('eval', table, { isReadOnly: false }),
-    defineEval('evalsha', table, { isReadOnly: false }),
-    defineEval('eval', table, { isReadOnly: true }),
-    defineEval('evalsha', table, { isReadOnly: true }),
+    defineEval('eval', getTable, { isReadOnly: false }),
+    defineEval('evalsha', getTable, { isReadOnly: false }),
+    defineEval('eval', getTable, { isReadOnly: true }),
+    defineEval('evalsha', getTable, { isReadOnly: true }),
     {
       syntax: 'script',
       subcommands: {
@@ -132,7 +141,7 @@ export function scriptCommands(table: GetCommandTable): readonly RespCommand[] {
       summary: 'Stores scripts, which can then be run by their digest.',
       // Read-only clients may load and debug scripts too, since they can run them with EVAL_RO.
       permission: readOnlySubcommands('LOAD', 'EXISTS', 'DEBUG', 'HELP'),
-      session: (args, client) => runScriptCommand(args, client, table),
+      session: (args, client) => runScriptCommand(args, client, getTable),
       beforeExec,
     },
   ]);

@@ -31,15 +31,18 @@ import { checkPattern, limitedMatcher } from '../syntax/glob.js';
 import { subcommandUsageError } from '../syntax/subcommands.js';
 import { evaluate, type GetCommandTable, parseKeyCount, permissionsFromFlags, type ScriptEntries } from './evaluate.js';
 
-type LibrarySource = Pick<Entries, 'find' | 'server'>;
+/** The index of FCALL's first key, after the command name, the function name and `numkeys`. */
+const firstKeyAt = 3;
 
-const librariesOf = ({ find, server }: LibrarySource): FunctionLibraries =>
+type LibraryLookup = Pick<Entries, 'find' | 'server'>;
+
+const librariesOf = ({ find, server }: LibraryLookup): FunctionLibraries =>
   server.scripts.libraries(find(librariesKey)?.value);
 
 /** Caches each library's source for the interpreter, so that its digest is computed only once. */
 const sources = new WeakMap<FunctionLibrary, Omit<LuaSource, 'name'>>();
 
-function sourceFor(library: FunctionLibrary): Omit<LuaSource, 'name'> {
+function cachedSourceOf(library: FunctionLibrary): Omit<LuaSource, 'name'> {
   let source = sources.get(library);
   if (!source) {
     source = { source: sourceOf(library), sha: sha1(library.code), isLibrary: true };
@@ -48,7 +51,7 @@ function sourceFor(library: FunctionLibrary): Omit<LuaSource, 'name'> {
   return source;
 }
 
-function defineFcall(table: GetCommandTable, { isReadOnly }: { isReadOnly: boolean }): Definition {
+function defineFcall(getTable: GetCommandTable, { isReadOnly }: { isReadOnly: boolean }): Definition {
   const spec = {
     syntax: `fcall${isReadOnly ? '_ro' : ''} function numkeys [key ...] [arg ...]`,
     flags: `${isReadOnly ? 'readonly ' : ''}noscript stale skip_monitor no_mandatory_keys movablekeys`,
@@ -58,19 +61,19 @@ function defineFcall(table: GetCommandTable, { isReadOnly }: { isReadOnly: boole
     const found = librariesOf(entries).find(textOf(args[1]!));
     if (!found) throw new RespError('ERR Function not found');
     const [library, { name, flags }] = found;
-    const end = 3 + parseKeyCount(args, 'ERR Bad number of keys provided');
+    const keysEnd = firstKeyAt + parseKeyCount(args, 'ERR Bad number of keys provided');
     const permissions = permissionsFromFlags(flags, isReadOnly);
     return evaluate(
       {
-        source: { ...sourceFor(library), name },
-        keys: args.slice(3, end),
+        source: { ...cachedSourceOf(library), name },
+        keys: args.slice(firstKeyAt, keysEnd),
         // The library's dispatcher takes the function name as its last argument.
-        args: [...args.slice(end), Buffer.from(name.toLowerCase())],
+        args: [...args.slice(keysEnd), Buffer.from(name.toLowerCase())],
         permissions,
       },
       entries,
       database,
-      table,
+      getTable,
     );
   };
   return isReadOnly ? { ...spec, read: run } : { ...spec, change: run, declaresNoWrites };
@@ -79,7 +82,9 @@ function defineFcall(table: GetCommandTable, { isReadOnly }: { isReadOnly: boole
 function declaresNoWrites([, name]: Arguments, server: RespServer): boolean {
   if (!server.hasCache) return false;
   const found = server.scripts.libraries(server.cache.store.get(librariesKey)?.value).find(textOf(name!));
-  return found?.[1].flags.includes('no-writes') ?? false;
+  if (!found) return false;
+  const [, { flags }] = found;
+  return flags.includes('no-writes');
 }
 
 /** Runs a library's code to discover the functions that it registers. Throws a `RespError`. */
@@ -87,26 +92,26 @@ function discoverFunctions(
   code: Uint8Array,
   name: string,
   entries: ScriptEntries,
-  table: GetCommandTable,
+  getTable: GetCommandTable,
 ): FunctionLibrary {
   const library = { name, code, functions: [] };
-  let found: RespReply;
+  let reply: RespReply;
   try {
-    const source = { ...sourceFor(library), name };
+    const source = { ...cachedSourceOf(library), name };
     const database = 0;
     // An empty function name makes the library's dispatcher list its functions.
-    found = evaluate(
+    reply = evaluate(
       { source, keys: [], args: [new Uint8Array()], permissions: { isReadOnly: true, mayExceed: false } },
       entries,
       database,
-      table,
+      getTable,
     );
   } catch (error) {
     if (!(error instanceof DcacheError) || error.code !== 'timeout') throw error;
     throw new RespError(`ERR Error registering functions: FUNCTION LOAD timeout: ${error.message}`);
   }
-  if (found instanceof RespError) throw found;
-  const functions = (found as readonly RespReply[]).map(parseFunction);
+  if (reply instanceof RespError) throw reply;
+  const functions = (reply as readonly RespReply[]).map(parseFunction);
   if (functions.length === 0) throw new RespError('ERR No functions registered');
   return { ...library, functions };
 }
@@ -129,7 +134,7 @@ function storeLibraries({ all }: FunctionLibraries, entries: Entries): void {
   else apply({ type: CommandType.set, key: librariesKey, value: libraries.encode(), ttlMs: 0, flags: 0 });
 }
 
-function loadLibrary(args: Arguments, entries: Entries, table: GetCommandTable): RespReply {
+function loadLibrary(args: Arguments, entries: Entries, getTable: GetCommandTable): RespReply {
   const options = args.slice(2, -1);
   const unknownOption = options.find((option) => keywordOf(option) !== 'REPLACE');
   if (unknownOption) throw new RespError(`ERR Unknown option given: ${textOf(unknownOption)}`);
@@ -139,11 +144,11 @@ function loadLibrary(args: Arguments, entries: Entries, table: GetCommandTable):
   const mayReplace = options.length > 0;
   if (!mayReplace && libraries.all.some((library) => library.name === name))
     throw new RespError(`ERR Library '${name}' already exists`);
-  storeLibraries(libraries.with([discoverFunctions(code, name, entries, table)], mayReplace), entries);
+  storeLibraries(libraries.with([discoverFunctions(code, name, entries, getTable)], mayReplace), entries);
   return name;
 }
 
-function restore(args: Arguments, entries: Entries, table: GetCommandTable): RespReply {
+function restoreLibraries(args: Arguments, entries: Entries, getTable: GetCommandTable): RespReply {
   if (args.length > 4) throw subcommandUsageError(args);
   const policy = args.length === 4 ? keywordOf(args[3]) : 'APPEND';
   if (!['APPEND', 'REPLACE', 'FLUSH'].includes(policy))
@@ -156,7 +161,7 @@ function restore(args: Arguments, entries: Entries, table: GetCommandTable): Res
     while (!reader.isAtEnd) {
       if (reader.u8() !== FileMark.library) throw new RespError('ERR given type is not a function');
       const code = new Uint8Array(reader.string());
-      restored = restored.with([discoverFunctions(code, parseLibraryName(code), entries, table)], mayRepeatLibrary);
+      restored = restored.with([discoverFunctions(code, parseLibraryName(code), entries, getTable)], mayRepeatLibrary);
     }
   } catch (error) {
     if (!(error instanceof PayloadError)) throw error;
@@ -167,7 +172,7 @@ function restore(args: Arguments, entries: Entries, table: GetCommandTable): Res
   return ok;
 }
 
-function flush(args: Arguments, entries: Entries): RespReply {
+function flushLibraries(args: Arguments, entries: Entries): RespReply {
   if (args.length > 3) throw subcommandUsageError(args);
   if (args.length === 3 && !['SYNC', 'ASYNC'].includes(keywordOf(args[2])))
     throw new RespError('ERR FUNCTION FLUSH only supports SYNC|ASYNC option');
@@ -175,7 +180,7 @@ function flush(args: Arguments, entries: Entries): RespReply {
   return ok;
 }
 
-function list(args: Arguments, libraries: FunctionLibraries): RespReply {
+function listLibraries(args: Arguments, libraries: FunctionLibraries): RespReply {
   let pattern: Uint8Array | undefined;
   let includesCode = false;
   for (let at = 2; at < args.length; at++) {
@@ -209,7 +214,7 @@ function describeFunction({ name, description, flags }: LibraryFunction): RespRe
   ]);
 }
 
-function stats({ all, functionCount }: FunctionLibraries): RespReply {
+function statsReply({ all, functionCount }: FunctionLibraries): RespReply {
   const counts = new RespMap([
     ['libraries_count', all.length],
     ['functions_count', functionCount],
@@ -223,24 +228,24 @@ function stats({ all, functionCount }: FunctionLibraries): RespReply {
 /** The subcommands that change nothing. */
 const readSubcommands: ReadonlySet<string> = new Set(['LIST', 'STATS', 'DUMP', 'KILL']);
 
-function read(args: Arguments, entries: LibrarySource): RespReply {
+function runReadSubcommand(args: Arguments, entries: LibraryLookup): RespReply {
   switch (keywordOf(args[1])) {
     case 'LIST':
-      return list(args, librariesOf(entries));
+      return listLibraries(args, librariesOf(entries));
     case 'STATS':
-      return stats(librariesOf(entries));
+      return statsReply(librariesOf(entries));
     case 'DUMP':
       return dumpLibraries(librariesOf(entries));
     default:
-      // There is never anything to kill, because no other command can run while a function is running.
+      // KILL. There is never anything to kill, because no other command can run while a function is running.
       throw new RespError('NOTBUSY No scripts in execution right now.');
   }
 }
 
-export function functionCommands(table: GetCommandTable): readonly RespCommand[] {
+export function functionCommands(getTable: GetCommandTable): readonly RespCommand[] {
   return define('scripting', [
-    defineFcall(table, { isReadOnly: false }),
-    defineFcall(table, { isReadOnly: true }),
+    defineFcall(getTable, { isReadOnly: false }),
+    defineFcall(getTable, { isReadOnly: true }),
     {
       syntax: 'function',
       subcommands: {
@@ -255,15 +260,15 @@ export function functionCommands(table: GetCommandTable): readonly RespCommand[]
       },
       summary: 'Manages the function libraries that FCALL uses.',
       permission: readOnlySubcommands('LIST', 'STATS', 'DUMP', 'HELP'),
-      asRead: (args) => (readSubcommands.has(keywordOf(args[1])) ? { read } : undefined),
+      asRead: (args) => (readSubcommands.has(keywordOf(args[1])) ? { read: runReadSubcommand } : undefined),
       change: (args, entries) => {
         switch (keywordOf(args[1])) {
           case 'LOAD':
-            return loadLibrary(args, entries, table);
+            return loadLibrary(args, entries, getTable);
           case 'RESTORE':
-            return restore(args, entries, table);
+            return restoreLibraries(args, entries, getTable);
           case 'FLUSH':
-            return flush(args, entries);
+            return flushLibraries(args, entries);
           case 'DELETE': {
             const libraries = librariesOf(entries).without(textOf(args[2]!));
             if (!libraries) throw new RespError('ERR Library not found');
@@ -273,7 +278,7 @@ export function functionCommands(table: GetCommandTable): readonly RespCommand[]
             return ok;
           }
           default:
-            return read(args, entries);
+            return runReadSubcommand(args, entries);
         }
       },
     },

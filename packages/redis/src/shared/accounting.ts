@@ -26,29 +26,29 @@ const probedSubcommands: ReadonlySet<string> = new Set(['maint_notifications', '
 const maxErrorPrefixes = 128;
 
 /** Call statistics for one command. */
-type Calls = Pick<Metrics['series'][number], 'verb' | 'count' | 'sumSeconds' | 'counts'>;
+type CallStats = Pick<Metrics['series'][number], 'verb' | 'count' | 'sumSeconds' | 'counts'>;
 
 /** Counts commands in the metrics that all protocols share. */
 export class Accounting {
   readonly #metrics: Metrics;
-  readonly #series = new Map<CommandSpec, Series>();
-  #getSeries: Series | undefined;
+  readonly #seriesByCommand = new Map<CommandSpec, Series>();
+  #fastGetSeries: Series | undefined;
   /** Error reply counts by prefix, for INFO. */
   readonly errors: Map<string, number> = new Map();
   /** The call counts at the last CONFIG RESETSTAT. They are subtracted, because the metrics are never reset. */
-  readonly #baseline = new Map<string, Calls>();
+  readonly #baseline = new Map<string, CallStats>();
 
   constructor(metrics: Metrics) {
     this.#metrics = metrics;
   }
 
-  /** The upper bounds of the histogram buckets in `Calls.counts`, in seconds. */
+  /** The upper bounds of the histogram buckets in `CallStats.counts`, in seconds. */
   get boundsSeconds(): readonly number[] {
     return this.#metrics.boundsSeconds;
   }
 
   /** Per-command call statistics since startup or the last CONFIG RESETSTAT. */
-  get calls(): readonly Calls[] {
+  get calls(): readonly CallStats[] {
     return this.#metrics.series
       .filter(({ protocol }) => protocol === 'resp')
       .map((series) => {
@@ -84,10 +84,10 @@ export class Accounting {
     endMs?: number,
     turnMs: number = startMs,
   ): void {
-    let series = this.#series.get(command);
+    let series = this.#seriesByCommand.get(command);
     if (!series) {
       series = this.#metrics.seriesFor('resp', command.name);
-      this.#series.set(command, series);
+      this.#seriesByCommand.set(command, series);
     }
     const key = firstKey(command, args);
     const error = thrown === undefined || isProbeReply(thrown) ? undefined : toMetricsError(thrown);
@@ -105,17 +105,17 @@ export class Accounting {
   countGets({ count, hits, key }: GetFastPath, startMs: number): void {
     this.#metrics.hits += hits;
     this.#metrics.misses += count - hits;
-    this.#getSeries ??= this.#metrics.seriesFor('resp', 'get');
-    this.#metrics.recordBatch(this.#getSeries, startMs, count, key);
+    this.#fastGetSeries ??= this.#metrics.seriesFor('resp', 'get');
+    this.#metrics.recordBatch(this.#fastGetSeries, startMs, count, key);
   }
 
   /** Counts an error reply by its prefix. The number of prefixes is capped, because scripts can invent them. */
   countErrorReply({ message }: RespError): void {
     this.#metrics.noteError('resp', message);
     // The prefix ends before any character that INFO uses as a separator.
-    const name = /^[^\s:=,]{1,32}/.exec(message)?.[0] ?? 'ERR';
-    if (this.errors.has(name) || this.errors.size < maxErrorPrefixes)
-      this.errors.set(name, (this.errors.get(name) ?? 0) + 1);
+    const prefix = /^[^\s:=,]{1,32}/.exec(message)?.[0] ?? 'ERR';
+    if (this.errors.has(prefix) || this.errors.size < maxErrorPrefixes)
+      this.errors.set(prefix, (this.errors.get(prefix) ?? 0) + 1);
   }
 
   /** Records a command that was rejected before it started. */
@@ -133,6 +133,6 @@ function isProbeReply(thrown: unknown): boolean {
 function toMetricsError(thrown: unknown): DcacheError {
   if (!(thrown instanceof RespError)) return toDcacheError(thrown);
   // Take the first word. For an aborted transaction, take the first word of the cause.
-  const code = /^(?:EXECABORT [^:]*: )?(\w*)/.exec(thrown.message)![1]!;
-  return new DcacheError(codeByPrefix[code] ?? 'bad-argument', thrown.message);
+  const prefix = /^(?:EXECABORT [^:]*: )?(\w*)/.exec(thrown.message)![1]!;
+  return new DcacheError(codeByPrefix[prefix] ?? 'bad-argument', thrown.message);
 }

@@ -53,7 +53,9 @@ function listpackItemOverhead(length: number): number {
 /** Whether a list fits in one listpack. A positive `limit` counts items, up to 8 KiB. -1 to -5 mean 4 to 64 KiB. */
 function fitsOneListpack(list: Collection, limit: number): boolean {
   const maxBytes = limit >= 0 ? 8_192 : 2_048 * 2 ** Math.min(-limit, 5);
-  if (list.size > (limit >= 0 ? Math.max(1, limit) : maxBytes / 2)) return false;
+  // Even an empty item takes two bytes.
+  const maxItems = limit >= 0 ? Math.max(1, limit) : maxBytes / 2;
+  if (list.size > maxItems) return false;
   // A listpack has 7 bytes of fixed overhead, plus a length before and after each item.
   let bytes = 7;
   for (let at = 0; at < list.size && bytes <= maxBytes; at++) {
@@ -65,7 +67,7 @@ function fitsOneListpack(list: Collection, limit: number): boolean {
 
 function encodingOfItems(collection: Collection, limits: EncodingLimits): string {
   const { type, size } = collection;
-  const isPacked = (kind: 'hash' | 'set' | 'zset'): boolean => {
+  const fitsListpack = (kind: 'hash' | 'set' | 'zset'): boolean => {
     const maxBytes = limits[`${kind}-max-listpack-value`];
     const isShort = (bytes: Uint8Array): boolean => bytes.length <= maxBytes;
     if (size > limits[`${kind}-max-listpack-entries`]) return false;
@@ -73,15 +75,15 @@ function encodingOfItems(collection: Collection, limits: EncodingLimits): string
   };
   switch (type) {
     case CollectionType.hash:
-      return isPacked('hash') ? `listpack${collection.expiring > 0 ? 'ex' : ''}` : 'hashtable';
+      return fitsListpack('hash') ? `listpack${collection.expiring > 0 ? 'ex' : ''}` : 'hashtable';
     case CollectionType.sortedSet:
-      return isPacked('zset') ? 'listpack' : 'skiplist';
+      return fitsListpack('zset') ? 'listpack' : 'skiplist';
     case CollectionType.set: {
-      const fitsIntset = size <= limits['set-max-intset-entries'];
-      const hasIntegers =
-        fitsIntset && collection.range(0, size).every(({ member }) => parseInteger(member) !== undefined);
-      if (hasIntegers) return 'intset';
-      return isPacked('set') ? 'listpack' : 'hashtable';
+      const isSmallEnough = size <= limits['set-max-intset-entries'];
+      const isIntset =
+        isSmallEnough && collection.range(0, size).every(({ member }) => parseInteger(member) !== undefined);
+      if (isIntset) return 'intset';
+      return fitsListpack('set') ? 'listpack' : 'hashtable';
     }
     case CollectionType.list:
       return fitsOneListpack(collection, limits['list-max-listpack-size']) ? 'listpack' : 'quicklist';

@@ -52,8 +52,9 @@ const invalidNameMessage =
 export function parseLibraryName(code: Uint8Array): string {
   // The code must start with `#!`.
   if (code[0] !== 0x23 || code[1] !== 0x21) throw new RespError('ERR Missing library metadata');
-  const end = code.indexOf(lineFeed);
-  const [engine, ...options] = (end === -1 ? undefined : splitLine(code.subarray(0, end)))?.map(textOf) ?? [];
+  const lineEnd = code.indexOf(lineFeed);
+  const words = lineEnd === -1 ? undefined : splitLine(code.subarray(0, lineEnd));
+  const [engine, ...options] = words?.map(textOf) ?? [];
   if (engine === undefined) throw new RespError('ERR Invalid library metadata');
   let name: string | undefined;
   for (const option of options) {
@@ -75,6 +76,7 @@ export function sourceOf({ code }: Pick<FunctionLibrary, 'code'>): Uint8Array {
 /** An immutable snapshot of the cluster's function libraries. */
 export class FunctionLibraries {
   readonly all: readonly FunctionLibrary[];
+  /** The values from CONFIG SET, which are stored in the same entry as the libraries. */
   readonly settings: ReadonlyMap<string, string>;
   /** Keyed by lowercase name, because function calls in Redis are case-insensitive. */
   readonly #functions = new Map<string, readonly [FunctionLibrary, LibraryFunction]>();
@@ -85,9 +87,9 @@ export class FunctionLibraries {
     this.settings = new Map(settings);
     for (const library of libraries)
       for (const definition of library.functions) {
-        const id = definition.name.toLowerCase();
-        if (this.#functions.has(id)) throw new RespError(`ERR Function ${definition.name} already exists`);
-        this.#functions.set(id, [library, definition]);
+        const lowercaseName = definition.name.toLowerCase();
+        if (this.#functions.has(lowercaseName)) throw new RespError(`ERR Function ${definition.name} already exists`);
+        this.#functions.set(lowercaseName, [library, definition]);
       }
   }
 
@@ -123,19 +125,19 @@ export class FunctionLibraries {
     for (const { name, code, functions } of this.all) {
       writer.text(name).bytes(code).varint(functions.length);
       for (const { name: functionName, description, flags } of functions) {
-        const bits = flags.reduce((sum, flag) => sum | (1 << functionFlags.indexOf(flag)), 0);
+        const flagBits = flags.reduce((sum, flag) => sum | (1 << functionFlags.indexOf(flag)), 0);
         writer
           .text(functionName)
           .u8(Number(description !== undefined))
           .text(description ?? '')
-          .u8(bits);
+          .u8(flagBits);
       }
     }
     for (const [name, value] of this.settings) writer.text(name).text(value);
     return writer.copy();
   }
 
-  /** Decodes the stored libraries, treating undefined as none. Throws a `BytesError`. */
+  /** Decodes the stored libraries, treating undefined as none. Throws if they are malformed or in a newer format. */
   static decode(bytes: Uint8Array | undefined): FunctionLibraries {
     if (!bytes) return new FunctionLibraries([]);
     const reader = new ByteReader(bytes);
@@ -160,10 +162,10 @@ function readFunction(reader: ByteReader): LibraryFunction {
   const name = reader.text();
   const hasDescription = reader.u8() === 1;
   const description = reader.text();
-  const bits = reader.u8();
+  const flagBits = reader.u8();
   return {
     name,
     description: hasDescription ? description : undefined,
-    flags: functionFlags.filter((_, at) => (bits & (1 << at)) !== 0),
+    flags: functionFlags.filter((_, at) => (flagBits & (1 << at)) !== 0),
   };
 }

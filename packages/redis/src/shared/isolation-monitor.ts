@@ -4,7 +4,10 @@ import type { Availability } from '../node/backup.js';
 
 /** How often to check whether the node can serve. */
 const pollIntervalMs = 1_000;
-/** Elections finish within this many checks. Count checks instead of time, because a long script delays them. */
+/**
+ * The node is isolated after this many failed checks in a row, which is longer than an election takes. Checks are
+ * counted instead of time, because a long script delays them.
+ */
 const maxFailedChecks = 3 * timeoutScale;
 
 /** The error that an isolated node returns for health checks and for requests about other nodes. */
@@ -18,24 +21,25 @@ export class IsolationMonitor {
   /** Returns why the node cannot serve despite having a leader, or undefined if it is not stuck. */
   readonly whyStuck: () => string | undefined;
   readonly stop: () => void;
-  #failedChecks = 0;
+  #consecutiveFailures = 0;
+  /** If this has a `reason`, the node counts as isolated regardless of the checks. */
   #availability: Availability = { kind: 'normal' };
   readonly #dismissClients: () => void;
   readonly #retries = new Set<() => void>();
 
-  /** Calls `dismiss` at each check while the node is isolated. Without `canServe`, no checks run. */
+  /** Calls `dismissClients` at each check while the node is isolated. Without `canServe`, no checks run. */
   constructor(
     canServe: (() => boolean) | undefined,
     clock: Clock,
-    dismiss: () => void,
+    dismissClients: () => void,
     whyStuck?: () => string | undefined,
   ) {
     this.whyStuck = whyStuck ?? (() => undefined);
-    this.#dismissClients = dismiss;
+    this.#dismissClients = dismissClients;
     this.#canServe = canServe ?? (() => true);
     const poll = (): void => {
       // A stuck node keeps its waiting clients, because the leader still serves them, and the node may catch up.
-      this.#failedChecks = this.#canServe() || this.whyStuck() ? 0 : this.#failedChecks + 1;
+      this.#consecutiveFailures = this.#canServe() || this.whyStuck() ? 0 : this.#consecutiveFailures + 1;
       this.#notifyClients();
     };
     this.stop = canServe ? clock.every(pollIntervalMs, poll) : () => {};
@@ -47,13 +51,16 @@ export class IsolationMonitor {
   }
 
   get #isIsolated(): boolean {
-    return this.#availability.reason !== undefined || (this.#failedChecks >= maxFailedChecks && !this.#canServe());
+    return (
+      this.#availability.reason !== undefined || (this.#consecutiveFailures >= maxFailedChecks && !this.#canServe())
+    );
   }
 
   get availability(): Availability {
     return this.#availability;
   }
 
+  /** Also dismisses the clients if the node is now isolated, and runs the `retryLater` callbacks. */
   set availability(availability: Availability) {
     this.#availability = availability;
     this.#notifyClients();

@@ -29,51 +29,54 @@ interface WatchedServer extends Topology {
 export class MasterWatch {
   readonly role: 'mixed' | 'sentinel';
   /** The master names that clients use, and when this node last sent them to the others. */
-  readonly #names = new Map<string, number>([[defaultMasterName, Number.NEGATIVE_INFINITY]]);
-  readonly #server: () => WatchedServer;
+  readonly #sharedAtMsByName = new Map<string, number>([[defaultMasterName, Number.NEGATIVE_INFINITY]]);
+  readonly #getServer: () => WatchedServer;
   readonly #clock: Clock;
   #master: Endpoint | undefined;
   #stopPolling: (() => void) | undefined;
 
   constructor(server: () => WatchedServer, role: RespRole, clock: Clock) {
-    this.#server = server;
+    this.#getServer = server;
     this.role = role === 'sentinel' ? role : 'mixed';
     this.#clock = clock;
   }
 
   get names(): readonly string[] {
-    return [...this.#names.keys()];
+    return [...this.#sharedAtMsByName.keys()];
   }
 
   /** Records a master name that a local client asked for, and shares it with the other nodes. */
   addAndShareName(name: string): void {
     this.addName(name);
     const nowMs = this.#clock.monotonicMs();
-    if (nowMs - (this.#names.get(name) ?? nowMs) < broadcastIntervalMs) return;
-    this.#names.set(name, nowMs);
-    this.#server().relay.send({ topic: RelayTopic.masterName, parts: [Buffer.from(this.role), Buffer.from(name)] });
+    // A name that exceeded the limits was not recorded, and is not shared either.
+    const sharedAtMs = this.#sharedAtMsByName.get(name);
+    if (sharedAtMs === undefined || nowMs - sharedAtMs < broadcastIntervalMs) return;
+    this.#sharedAtMsByName.set(name, nowMs);
+    this.#getServer().relay.send({ topic: RelayTopic.masterName, parts: [Buffer.from(this.role), Buffer.from(name)] });
   }
 
   /** Records a master name that a client of any node asked for. Starts polling if necessary. */
   addName(name: string): void {
-    const fits = this.#names.size < maxNames && name.length <= maxNameLength;
-    if (fits && !this.#names.has(name)) this.#names.set(name, Number.NEGATIVE_INFINITY);
+    const fits = this.#sharedAtMsByName.size < maxNames && name.length <= maxNameLength;
+    if (fits && !this.#sharedAtMsByName.has(name)) this.#sharedAtMsByName.set(name, Number.NEGATIVE_INFINITY);
     this.start();
   }
 
   /** Starts reporting master changes. */
   start(): void {
-    this.#master ??= sentinelEndpoints(this.#server(), this.role)[0];
+    this.#master ??= sentinelEndpoints(this.#getServer(), this.role)[0];
     this.#stopPolling ??= this.#clock.every(pollIntervalMs, () => this.#poll());
   }
 
   close(): void {
     this.#stopPolling?.();
+    // Leave a function in place, so that a later `start` does not resume polling.
     this.#stopPolling = () => {};
   }
 
   #poll(): void {
-    const server = this.#server();
+    const server = this.#getServer();
     // Wait out an election. Otherwise this node would announce itself, only to announce the winner moments later.
     if (server.status().leader === undefined) return;
     const [next] = sentinelEndpoints(server, this.role);

@@ -4,6 +4,8 @@ import type { RespCache } from '../node/cache.js';
 
 /** Waiting messages are dropped if the writes that precede them are not applied within this time. */
 const maxWaitMs = 10_000;
+/** The revision of a message that waits for no write. */
+const noRevision = 0;
 const pollIntervalMs = 1;
 /** The estimated memory overhead per waiting message. */
 const overheadBytes = 256;
@@ -40,6 +42,7 @@ export class MessageOrder {
   /** Set while listening for changes that make messages due. */
   #stopListening: (() => void) | undefined;
   #isDeliveryScheduled = false;
+  /** Set while `#holdForListeners` suspends delivery. */
   #isHeld = false;
 
   /** `cache` is undefined if an engine holds the data. */
@@ -62,6 +65,7 @@ export class MessageOrder {
     if (!this.#cache) return () => {};
     return this.#cache.listen((change) => {
       if (this.#queue.length > 0) {
+        // Such a change, for example a snapshot, stands for writes that are not reported individually.
         if (hidesWrites(change)) this.#holdForListeners();
         else this.#deliverUpTo(change.revision - 1);
       }
@@ -71,12 +75,12 @@ export class MessageOrder {
 
   /** Whether a message can be delivered now, given the revision of its publisher's last write. */
   isDue(revision: number): boolean {
-    return this.#queue.length === 0 && (revision === 0 || !this.#cache || this.#cache.revision >= revision);
+    return this.#queue.length === 0 && (revision === noRevision || !this.#cache || this.#cache.revision >= revision);
   }
 
-  /** Calls `deliver` once `revision` is applied and earlier messages are delivered. Revision 0 waits for no write. */
+  /** Calls `deliver` once `revision` is applied and earlier messages are delivered. */
   add(revision: number, bytes: number, deliver: () => void, isBarrier = false): void {
-    if (!isBarrier && this.#bytes > this.#limit.maxBytes) this.#drop();
+    if (!isBarrier && this.#bytes > this.#limit.maxBytes) this.#dropAll();
     if (this.isDue(revision)) return deliver();
     const deadlineMs = this.#clock.monotonicMs() + maxWaitMs;
     this.#bytes += bytes + overheadBytes;
@@ -94,12 +98,13 @@ export class MessageOrder {
         this.#barrierCount--;
         resolve();
       };
-      // Queue a barrier, which waits for no revision and has no size.
-      this.add(0, 0, pass, true);
+      const isBarrier = true;
+      const bytes = 0;
+      this.add(noRevision, bytes, pass, isBarrier);
     });
   }
 
-  #drop(): void {
+  #dropAll(): void {
     this.#bytes = 0;
     for (const { isBarrier, deliver } of this.#queue.splice(0)) if (isBarrier) deliver();
     this.#limit.onDropped();
@@ -133,19 +138,23 @@ export class MessageOrder {
   /** Enforces the timeout, and delivers messages if the revision advanced without a reported change. */
   readonly #poll = (): void => {
     this.#deliverUpTo(this.#cache!.revision);
-    if (this.#queue[0] && this.#queue[0].deadlineMs <= this.#clock.monotonicMs()) this.#drop();
-    // A waiting SUBSCRIBE delays the PUBLISH commands of all clients, so it must not wait for a stuck node.
-    if (this.#barrierCount > 0 && this.#limit.isStuck?.()) this.#drop();
-    if (this.#queue.length > 0) return void this.#clock.after(pollIntervalMs, this.#poll);
+    if (this.#queue[0] && this.#queue[0].deadlineMs <= this.#clock.monotonicMs()) this.#dropAll();
+    // SUBSCRIBE waits for a barrier, and delays all clients' PUBLISH commands meanwhile, so it must not wait for a
+    // stuck node.
+    if (this.#barrierCount > 0 && this.#limit.isStuck?.()) this.#dropAll();
+    if (this.#queue.length > 0) {
+      this.#clock.after(pollIntervalMs, this.#poll);
+      return;
+    }
     this.#stopListening!();
     this.#stopListening = undefined;
   };
 
   #deliverUpTo(revision: number): void {
     if (this.#isHeld) return;
-    const end = this.#queue.findIndex((message) => message.revision > revision);
-    if (end === 0) return;
-    for (const { bytes, deliver } of this.#queue.splice(0, end === -1 ? this.#queue.length : end)) {
+    const firstNotDueAt = this.#queue.findIndex((message) => message.revision > revision);
+    if (firstNotDueAt === 0) return;
+    for (const { bytes, deliver } of this.#queue.splice(0, firstNotDueAt === -1 ? this.#queue.length : firstNotDueAt)) {
       this.#bytes -= bytes + overheadBytes;
       deliver();
     }

@@ -18,6 +18,7 @@ interface MonitorClient {
 const hiddenCommands: ReadonlySet<string> = new Set(['monitor', 'reset', 'sync', 'replconf']);
 
 const redacted = Buffer.from('(redacted)');
+
 /** The clients that have sent MONITOR. They see the commands from every client on this node. */
 export class Monitors {
   readonly #clients = new Set<MonitorClient>();
@@ -38,7 +39,8 @@ export class Monitors {
   }
 
   delete(client: MonitorClient): void {
-    if (this.#clients.delete(client) && !this.isOn) this.onChange();
+    const wasMonitor = this.#clients.delete(client);
+    if (wasMonitor && !this.isOn) this.onChange();
   }
 
   /** Reports a client's command, with the arguments as they were sent. */
@@ -81,6 +83,7 @@ function withoutSecrets(args: Arguments): Arguments {
     if (option !== 'AUTH' && option !== 'SETNAME') break;
     safeArgs[at] = args[at]!;
     if (option === 'SETNAME' && at + 1 < args.length) safeArgs[at + 1] = args[at + 1]!;
+    // Skip `AUTH username password` or `SETNAME name`.
     at += option === 'AUTH' ? 3 : 2;
   }
   return safeArgs;

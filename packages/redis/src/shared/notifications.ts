@@ -35,9 +35,10 @@ interface Notification {
   readonly texts: EventTexts;
 }
 
-/** Maximum notifications per turn. One write can change 50,000 keys, each with many subscribers. */
+/** Maximum notifications per event loop turn. One write can change 50,000 keys, each with many subscribers. */
 const maxPerTurn = 5_000;
 const maxWaitingBytes = hostLimits().queues.notificationBytes;
+/** The estimated memory per queued notification, excluding its key. */
 const waitingOverheadBytes = 160;
 
 /**
@@ -74,6 +75,7 @@ export class Notifications {
     const enabledFlags = [...validLetters].filter((letter) => this.#flags.has(letter));
     const hasAllClasses = [...allEventClasses].every((letter) => this.#flags.has(letter));
     if (!hasAllClasses) return enabledFlags.join('');
+    // As in Redis, `n` is not reported together with `A`.
     return `A${enabledFlags.filter((letter) => 'KEm'.includes(letter)).join('')}`;
   }
 
@@ -99,7 +101,7 @@ export class Notifications {
       if (!this.#flags.has(classByEvent.get(event) ?? 'g')) continue;
       // Copy the key, because the change's buffer may be reused before the message is sent.
       const key = Buffer.from(keyWithoutDatabase(change.key));
-      this.#deliveries.add({ key, texts: this.#textsOf(database, event) }, key.length + waitingOverheadBytes);
+      this.#deliveries.add({ key, texts: this.#cachedTextsOf(database, event) }, key.length + waitingOverheadBytes);
     }
   }
 
@@ -108,7 +110,7 @@ export class Notifications {
     if (this.#flags.has('E')) this.#subscriptions.deliver('channel', channel, key);
   }
 
-  #textsOf(database: number, event: string): EventTexts {
+  #cachedTextsOf(database: number, event: string): EventTexts {
     const cachedTexts = this.#texts.get(event);
     if (cachedTexts?.database === database) return cachedTexts;
     const keyspace = Buffer.from(`__keyspace@${database}__:`);

@@ -4,6 +4,7 @@ import { literalsOf, type MatchBudget } from '../syntax/glob.js';
 const maxAnchorBytes = 5;
 /** For this many patterns or fewer, testing them all is faster than searching the index. */
 const maxLinearSearchPatterns = 16;
+const maxAnchorTries = 8;
 /** The search cost per byte of text, in `MatchBudget` steps. */
 const stepsPerByte = 16;
 /** The number of hash bits that select a counter in `PatternIndex`'s filter. */
@@ -27,29 +28,29 @@ function filterIndexOf(anchor: string): number {
  */
 export class PatternIndex {
   /** Each pattern's anchor, in insertion order. The anchor is empty if the pattern has no literal bytes. */
-  readonly #anchors = new Map<string, string>();
+  readonly #anchorByPattern = new Map<string, string>();
   /** The patterns for each anchor. Most anchors have only one, which is stored without a set. */
-  readonly #patterns = new Map<string, string | Set<string>>();
+  readonly #patternsByAnchor = new Map<string, string | Set<string>>();
   /** Pattern counts by anchor hash, used to skip most map lookups. Allocated on the first `add`. */
   #filter: Int32Array | undefined;
 
   /** Adds a pattern, which must not already be in the index. */
   add(pattern: string): void {
     const anchor = this.#rarestAnchor(pattern);
-    this.#anchors.set(pattern, anchor);
-    const others = this.#patterns.get(anchor);
+    this.#anchorByPattern.set(pattern, anchor);
+    const others = this.#patternsByAnchor.get(anchor);
     if (typeof others === 'object') others.add(pattern);
-    else this.#patterns.set(anchor, others === undefined ? pattern : new Set([others, pattern]));
+    else this.#patternsByAnchor.set(anchor, others === undefined ? pattern : new Set([others, pattern]));
     this.#filter ??= new Int32Array(2 ** filterBits);
     this.#filter[filterIndexOf(anchor)]!++;
   }
 
   /** Removes a pattern, which must be in the index. */
   delete(pattern: string): void {
-    const anchor = this.#anchors.get(pattern)!;
-    this.#anchors.delete(pattern);
-    const patterns = this.#patterns.get(anchor)!;
-    if (sizeOf(patterns) === 1) this.#patterns.delete(anchor);
+    const anchor = this.#anchorByPattern.get(pattern)!;
+    this.#anchorByPattern.delete(pattern);
+    const patterns = this.#patternsByAnchor.get(anchor)!;
+    if (sizeOf(patterns) === 1) this.#patternsByAnchor.delete(anchor);
     else (patterns as Set<string>).delete(pattern);
     this.#filter![filterIndexOf(anchor)]!--;
   }
@@ -59,19 +60,22 @@ export class PatternIndex {
    * would exceed the budget.
    */
   candidates(text: string, budget: MatchBudget = { left: Number.POSITIVE_INFINITY }): readonly string[] {
-    if (this.#anchors.size <= maxLinearSearchPatterns || stepsPerByte * text.length > budget.left)
-      return [...this.#anchors.keys()];
+    if (this.#anchorByPattern.size <= maxLinearSearchPatterns || stepsPerByte * text.length > budget.left)
+      return [...this.#anchorByPattern.keys()];
     budget.left -= stepsPerByte * text.length;
     const filter = this.#filter!;
-    const groups = new Set([this.#patterns.get('')]);
+    // Patterns without an anchor are always candidates. For the rest, look up every short substring of the text.
+    const groups = new Set([this.#patternsByAnchor.get('')]);
     for (let from = 0; from < text.length; from++)
       for (let to = from, hash = 0; to < text.length && to < from + maxAnchorBytes; ) {
         hash = extendHash(hash, text.charCodeAt(to++));
-        if (filter[hash >>> (32 - filterBits)] !== 0) groups.add(this.#patterns.get(text.slice(from, to)));
+        if (filter[hash >>> (32 - filterBits)] !== 0) groups.add(this.#patternsByAnchor.get(text.slice(from, to)));
       }
     const found: string[] = [];
-    for (const group of groups)
-      for (const pattern of typeof group === 'string' ? [group] : (group ?? [])) found.push(pattern);
+    for (const group of groups) {
+      if (typeof group === 'string') found.push(group);
+      else if (group) for (const pattern of group) found.push(pattern);
+    }
     return found;
   }
 
@@ -80,17 +84,18 @@ export class PatternIndex {
     let bestWeight = Number.POSITIVE_INFINITY;
     const bytes = Buffer.from(pattern, 'latin1');
     // Search from the end, where patterns differ most. Limit the tries, because one command can add many patterns.
-    let tries = 8;
+    let remainingTries = maxAnchorTries;
     for (const [from, to] of literalsOf(bytes).toReversed())
       for (let at = Math.max(from, to - maxAnchorBytes); at >= from; at--) {
         const anchor = pattern.slice(at, Math.min(to, at + maxAnchorBytes));
         // Penalize short anchors, which occur in more texts.
-        const weight = sizeOf(this.#patterns.get(anchor)) + maxAnchorBytes - anchor.length;
+        const weight = sizeOf(this.#patternsByAnchor.get(anchor)) + maxAnchorBytes - anchor.length;
         if (weight < bestWeight) {
           best = anchor;
           bestWeight = weight;
         }
-        if (bestWeight === 0 || --tries === 0) return best;
+        remainingTries--;
+        if (bestWeight === 0 || remainingTries === 0) return best;
       }
     return best;
   }

@@ -9,7 +9,7 @@ const baseSteps = 2_000;
 const baseStepsPerByte = 16;
 const maxSharedStepsPerMessage = 20_000_000;
 const sharedStepsPerTurn = 60_000_000;
-/** The fixed cost of testing a pattern, on top of the per-byte cost. */
+/** The fixed cost of testing a pattern, on top of one step for every four of its bytes. */
 const stepsPerPattern = 64;
 const maxCachedPatterns = 32;
 
@@ -18,20 +18,26 @@ export class PatternMatcher extends PatternIndex {
   /** Caches the bytes of recently used patterns, because one write can trigger thousands of messages for them. */
   readonly #recentBytes = new Map<string, Uint8Array>();
   /** How much of the `sharedStepsPerTurn` budget has been spent. */
-  #usedSteps = 0;
+  #usedSharedSteps = 0;
 
   /**
-   * Finds the patterns that match a channel. If the budget runs out, retries once in the priority order from `rank`.
+   * Finds the patterns that match a channel, given as both Latin-1 text and bytes. If the budget runs out, retries once
+   * with a fresh budget, in the order that `prioritize` returns.
    */
-  match(name: string, channel: Uint8Array, rank: (candidates: readonly string[]) => readonly string[]): MatchResult {
+  match(
+    channelText: string,
+    channel: Uint8Array,
+    prioritize: (candidates: readonly string[]) => readonly string[],
+  ): MatchResult {
     const baseBudget = baseSteps + baseStepsPerByte * channel.length;
-    const steps = baseBudget + Math.max(0, Math.min(maxSharedStepsPerMessage, sharedStepsPerTurn - this.#usedSteps));
+    const sharedBudget = Math.max(0, Math.min(maxSharedStepsPerMessage, sharedStepsPerTurn - this.#usedSharedSteps));
+    const steps = baseBudget + sharedBudget;
     const budget: MatchBudget = { left: steps };
-    const candidates = this.candidates(name, budget);
+    const candidates = this.candidates(channelText, budget);
     const firstAttempt = this.#matchWithinBudget(candidates, channel, budget);
-    this.#charge(steps - budget.left - baseBudget);
+    this.#chargeSharedBudget(steps - budget.left - baseBudget);
     if (firstAttempt.untested.length === 0) return firstAttempt;
-    return this.#matchWithinBudget(rank(candidates), channel, { left: steps });
+    return this.#matchWithinBudget(prioritize(candidates), channel, { left: steps });
   }
 
   #matchWithinBudget(patterns: readonly string[], channel: Uint8Array, budget: MatchBudget): MatchResult {
@@ -57,10 +63,10 @@ export class PatternMatcher extends PatternIndex {
   }
 
   /** Spends steps from the shared budget, which is reset in the next event loop turn. */
-  #charge(steps: number): void {
+  #chargeSharedBudget(steps: number): void {
     if (steps <= 0) return;
-    if (this.#usedSteps === 0) setImmediate(() => (this.#usedSteps = 0));
-    this.#usedSteps += steps;
+    if (this.#usedSharedSteps === 0) setImmediate(() => (this.#usedSharedSteps = 0));
+    this.#usedSharedSteps += steps;
   }
 }
 

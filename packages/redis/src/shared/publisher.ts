@@ -28,11 +28,14 @@ export interface PublisherContext {
   readonly onGap: () => void;
 }
 
+/** New messages are rejected while the queue exceeds this multiple of the stream's `backlogBytes`. */
+const maxQueuedBacklogs = 4;
+
 /** Consecutive messages from one client. A publication without messages acts as a barrier. */
 interface Publication {
   readonly messages: readonly Message[];
   readonly bytes: number;
-  /** The publication waits until all holds up to this number are released. */
+  /** The publication waits until all holds (see `holdMessages`) up to this number are released. */
   readonly lastHold: number;
   readonly resolve: (counts: readonly number[]) => void;
   readonly reject: (error: DcacheError) => void;
@@ -51,7 +54,7 @@ export class Publisher {
   #queuedBytes = 0;
   /** The publications in the in-flight request. */
   #inFlight: readonly Publication[] = [];
-  #isScheduled = false;
+  #isFlushScheduled = false;
   /** The sequence numbers of the unreleased holds (see `holdMessages`), in ascending order. */
   readonly #holds = new Set<number>();
   #lastHold = 0;
@@ -63,7 +66,7 @@ export class Publisher {
     this.#batchDelay = new BatchDelay(context.clock);
     if (!context.stream) return;
     context.stream.listener = {
-      count: (body) => this.#countAll(body),
+      count: (body) => this.#encodeReceiverCounts(body),
       deliver: (body, counts) => this.#onBatch(body, counts),
       fail: (failure) => this.#failInFlight(failure),
       gap: context.onGap,
@@ -101,21 +104,21 @@ export class Publisher {
     this.#holds.add(hold);
     return () => {
       this.#holds.delete(hold);
-      this.#schedule();
+      this.#scheduleFlush();
     };
   }
 
   #enqueue(messages: readonly Message[], lastHold: number): Promise<readonly number[]> {
     const bytes = sizeOfMessages(messages);
     return new Promise((resolve, reject) => {
-      if (bytes > 0 && this.#queuedBytes > 4 * this.#context.stream!.backlogBytes)
+      if (bytes > 0 && this.#queuedBytes > maxQueuedBacklogs * this.#context.stream!.backlogBytes)
         throw new DcacheError(
           'busy',
           `${this.#queuedBytes} bytes of messages are waiting for the leader; try again in a moment`,
         );
       this.#queue.push({ messages, bytes, lastHold, resolve, reject });
       this.#queuedBytes += bytes;
-      this.#schedule();
+      this.#scheduleFlush();
     });
   }
 
@@ -142,8 +145,9 @@ export class Publisher {
   }
 
   /**
-   * Returns a promise to await before a write, so that it cannot overtake messages published without waiting for the
-   * leader. A script's messages are sequenced immediately, except on a new leader. Never rejects.
+   * Keeps a write from overtaking messages whose publisher did not wait, such as a script's. Returns a promise to await
+   * before the write, which never rejects, or undefined if those messages already have their place in the order. On a
+   * new leader they do not, until its stream opens.
    */
   confirm(): Promise<unknown> | undefined {
     const { relay, stream } = this.#context;
@@ -159,7 +163,10 @@ export class Publisher {
     else this.publish(decodeBatch(encodeBatch([message]))).catch(this.#context.onGap);
   }
 
-  /** Runs the effects of a log entry that carries the stream's `receipt`, and sequences their messages immediately. */
+  /**
+   * Runs the deferred effects of a committed log entry, and passes the messages that they publish directly to the
+   * stream. The entry must include `RespStream.receipt`.
+   */
   commit(runEffects: () => void): void {
     const messages: Message[] = [];
     this.#committedMessages = messages;
@@ -185,27 +192,31 @@ export class Publisher {
     return subscriptions.deliver(kind, channel, payload);
   }
 
-  #schedule(): void {
-    if (this.#isScheduled || this.#inFlight.length > 0 || this.#queue.length === 0) return;
-    this.#isScheduled = true;
+  #scheduleFlush(): void {
+    if (this.#isFlushScheduled || this.#inFlight.length > 0 || this.#queue.length === 0) return;
+    this.#isFlushScheduled = true;
     setImmediate(() => this.#flush());
   }
 
   /** Sends the queued publications that no hold delays, up to the size of one batch. */
   #flush(): void {
-    this.#isScheduled = false;
-    if (this.#batchDelay.expectsMore(this.#queue.length)) return this.#schedule();
+    this.#isFlushScheduled = false;
+    if (this.#batchDelay.expectsMore(this.#queue.length)) return this.#scheduleFlush();
     const messages: Message[] = [];
     const [firstHold = Number.POSITIVE_INFINITY] = this.#holds;
     const batch: Publication[] = [];
     let bytes = 0;
-    this.#queue = this.#queue.filter((publication) => {
-      if (bytes >= maxBatchBytes || publication.lastHold >= firstHold) return true;
+    const remaining: Publication[] = [];
+    for (const publication of this.#queue) {
+      if (bytes >= maxBatchBytes || publication.lastHold >= firstHold) {
+        remaining.push(publication);
+        continue;
+      }
       bytes += publication.bytes;
       for (const message of publication.messages) messages.push(message);
       batch.push(publication);
-      return false;
-    });
+    }
+    this.#queue = remaining;
     if (batch.length === 0) return;
     this.#inFlight = batch;
     this.#queuedBytes -= bytes;
@@ -214,14 +225,14 @@ export class Publisher {
   }
 
   /** Encodes the receiver count of each message in a batch. Consecutive messages to one channel reuse the count. */
-  #countAll(body: Uint8Array): Uint8Array {
+  #encodeReceiverCounts(body: Uint8Array): Uint8Array {
     const counts = new ByteWriter(64);
-    let last: Message | undefined;
+    let previous: Message | undefined;
     let count = 0;
     for (const message of decodeBatch(body)) {
-      if (last?.kind !== message.kind || !equalBytes(last.channel, message.channel))
+      if (previous?.kind !== message.kind || !equalBytes(previous.channel, message.channel))
         count = this.countReceivers(message);
-      last = message;
+      previous = message;
       counts.varint(count);
     }
     return counts.finish();
@@ -232,13 +243,14 @@ export class Publisher {
     for (const message of decodeBatch(body)) this.deliver(message);
     if (!ownCounts) return;
     const counts = new ByteReader(ownCounts);
+    // A leader that serves no Redis clients sends no counts.
     this.#resolveInFlight((message) => (counts.remaining > 0 ? counts.varint() : this.countReceivers(message)));
   }
 
   #resolveInFlight(countOf: (message: Message) => number): void {
     for (const { messages, resolve } of this.#inFlight) resolve(messages.map(countOf));
     this.#inFlight = [];
-    this.#schedule();
+    this.#scheduleFlush();
   }
 
   /** Requeues the in-flight publications that are safe to resend, and rejects the others. */
@@ -252,12 +264,14 @@ export class Publisher {
         : new DcacheError('no-leader', 'no leader accepted the message in time; nothing was done');
     const retries: Publication[] = [];
     for (const publication of this.#inFlight) {
-      if (failure === 'retry' || (failure === 'unknown' && publication.bytes === 0)) retries.push(publication);
+      // A barrier has no messages, so repeating it cannot cause duplicates.
+      const isBarrier = publication.bytes === 0;
+      if (failure === 'retry' || (failure === 'unknown' && isBarrier)) retries.push(publication);
       else publication.reject(error);
     }
     for (const { bytes } of retries) this.#queuedBytes += bytes;
     this.#queue = [...retries, ...this.#queue];
     this.#inFlight = [];
-    this.#schedule();
+    this.#scheduleFlush();
   }
 }

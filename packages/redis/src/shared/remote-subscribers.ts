@@ -12,14 +12,14 @@ const retryMs = 250;
 /** The retry interval after a timeout. It is longer, because the request itself may be keeping that node busy. */
 const retryAfterTimeoutMs = 2_000;
 
-/** The `validUntilMs` of a peer that must be queried at the next opportunity. */
-const expired = 0;
+/** The `nextQueryAtMs` of a peer that must be queried at the next opportunity. */
+const immediately = 0;
 
 /** The cached subscriber counts of a peer. */
 interface Peer {
   readonly counts: Record<SubscriptionKind, TextMap<number>>;
   /** When to query the peer again. Infinite while it pushes its changes. */
-  validUntilMs: number;
+  nextQueryAtMs: number;
   /** Whether the peer has disconnected or timed out. Publishers do not wait for such a peer. */
   isUnresponsive: boolean;
   pendingQuery: Promise<void> | undefined;
@@ -48,11 +48,11 @@ export class RemoteSubscribers {
       const peer = this.#ensurePeer(id);
       peer.isUnresponsive = !isUp;
       this.#isSettled = false;
-      if (!hasFeed(peer)) peer.validUntilMs = expired;
+      if (!hasFeed(peer)) peer.nextQueryAtMs = immediately;
       if (isUp) return this.feed.send();
       // Usually the peer has exited and its clients are gone. If not, both sides restart their feeds.
       this.feed.forget(id);
-      this.#replaceCounts(peer, [], expired);
+      this.#replaceCounts(peer, [], immediately);
     };
   }
 
@@ -60,14 +60,14 @@ export class RemoteSubscribers {
   start(): void {
     this.#stopTimer = this.#clock.every(retryMs, () => {
       this.#isSettled = false;
-      const others = this.#links.others();
+      const memberIds = this.#links.others();
       for (const [id, peer] of this.#peers) {
-        if (others.includes(id)) {
+        if (memberIds.includes(id)) {
           void this.#refresh(id, peer);
           continue;
         }
-        this.#replaceCounts(peer, [], expired);
-        // A connected node may be about to join.
+        this.#replaceCounts(peer, [], immediately);
+        // The peer is not a member. Keep it while it is connected, because it may be about to join.
         if (peer.isUnresponsive) this.#peers.delete(id);
       }
       this.feed.send();
@@ -110,32 +110,31 @@ export class RemoteSubscribers {
   }
 
   /** Applies a message from a peer's feed. Throws a `BytesError`. */
-  receive(bytes: Uint8Array, from: number): void {
+  receive(bytes: Uint8Array, peerId: number): void {
     const { isFirst, counts } = decodeCounts(bytes);
-    const peer = this.#ensurePeer(from);
+    const peer = this.#ensurePeer(peerId);
     if (isFirst) this.#replaceCounts(peer, counts, Number.POSITIVE_INFINITY);
     else for (const count of counts) this.#setCount(peer, count);
   }
 
   /** Handles a peer's request for this node's feed. Returns undefined for other queries. */
-  handleQuery([kind]: readonly Uint8Array[], from: number): readonly Uint8Array[] | undefined {
+  handleQuery([kind]: readonly Uint8Array[], peerId: number): readonly Uint8Array[] | undefined {
     if (!kind || !equalBytes(kind, feedQuery)) return undefined;
-    this.feed.copyTo(from);
+    this.feed.copyTo(peerId);
     return [feedQuery];
   }
 
+  /** Requests a peer's feed if a query is due, and returns the query in progress. Never rejects. */
   #refresh(id: number, peer: Peer): Promise<void> | undefined {
-    if (peer.validUntilMs > this.#clock.monotonicMs()) return undefined;
-    const finishQuery =
-      ({ isUnresponsive }: Pick<Peer, 'isUnresponsive'>) =>
-      (): void => {
-        peer.isUnresponsive = isUnresponsive;
-        peer.pendingQuery = undefined;
-        if (isUnresponsive && !hasFeed(peer)) peer.validUntilMs = this.#clock.monotonicMs() + retryAfterTimeoutMs;
-      };
+    if (peer.nextQueryAtMs > this.#clock.monotonicMs()) return undefined;
+    const finishQuery = ({ isUnresponsive }: Pick<Peer, 'isUnresponsive'>): void => {
+      peer.isUnresponsive = isUnresponsive;
+      peer.pendingQuery = undefined;
+      if (isUnresponsive && !hasFeed(peer)) peer.nextQueryAtMs = this.#clock.monotonicMs() + retryAfterTimeoutMs;
+    };
     peer.pendingQuery ??= this.#requestFeed(id, peer).then(
-      finishQuery({ isUnresponsive: false }),
-      finishQuery({ isUnresponsive: true }),
+      () => finishQuery({ isUnresponsive: false }),
+      () => finishQuery({ isUnresponsive: true }),
     );
     return peer.pendingQuery;
   }
@@ -144,29 +143,32 @@ export class RemoteSubscribers {
   async #requestFeed(id: number, peer: Peer): Promise<void> {
     const reply = await this.#links.query(id, [feedQuery]);
     if (!reply) throw new Error('the node did not respond');
+    // The peer does not serve Redis, so it never has subscribers and need not be asked again.
     if (reply.length === 0 && this.#peers.get(id) === peer) this.#replaceCounts(peer, [], Number.POSITIVE_INFINITY);
   }
 
   #ensurePeer(id: number): Peer {
     let peer = this.#peers.get(id);
     if (!peer) {
-      peer = { counts: noCounts(), validUntilMs: expired, isUnresponsive: false, pendingQuery: undefined };
+      peer = { counts: noCounts(), nextQueryAtMs: immediately, isUnresponsive: false, pendingQuery: undefined };
       this.#peers.set(id, peer);
     }
     return peer;
   }
 
+  /** The total number of subscribers to a channel or pattern on the other nodes. */
   count(kind: SubscriptionKind, name: string): number {
     let sum = 0;
     for (const { counts } of this.#peers.values()) sum += counts[kind].get(name) ?? 0;
     return sum;
   }
 
-  #replaceCounts(peer: Peer, counts: readonly SubscriptionCount[], validUntilMs: number): void {
+  #replaceCounts(peer: Peer, counts: readonly SubscriptionCount[], nextQueryAtMs: number): void {
+    // Remove the patterns one by one, to keep `#patterns` up to date.
     for (const pattern of peer.counts.pattern.keys()) this.#setCount(peer, ['pattern', pattern, 0]);
     Object.assign(peer.counts, noCounts());
     for (const count of counts) this.#setCount(peer, count);
-    peer.validUntilMs = validUntilMs;
+    peer.nextQueryAtMs = nextQueryAtMs;
   }
 
   #setCount({ counts }: Peer, [kind, name, count]: SubscriptionCount): void {
@@ -181,7 +183,7 @@ export class RemoteSubscribers {
 }
 
 function hasFeed(peer: Peer): boolean {
-  return peer.validUntilMs === Number.POSITIVE_INFINITY;
+  return peer.nextQueryAtMs === Number.POSITIVE_INFINITY;
 }
 
 function noCounts(): Peer['counts'] {

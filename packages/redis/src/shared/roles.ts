@@ -33,7 +33,8 @@ export function modeOf(role: RespRole): string {
 
 /** Whether the command exists on a port with this role. */
 export function hasCommand(role: RespRole, name: string): boolean {
-  return role === 'sentinel' ? sentinelCommandNames.has(name) : name !== 'sentinel' || role === 'mixed';
+  if (role === 'sentinel') return sentinelCommandNames.has(name);
+  return name !== 'sentinel' || role === 'mixed';
 }
 
 /** Throws a `RespError` for a command that Redis recognizes but rejects in this role. */
@@ -45,7 +46,9 @@ export function checkRole(role: RespRole, { name, group }: Pick<CommandSpec, 'na
   if (role !== 'cluster') return;
   if (name === 'move' || name === 'swapdb' || (name === 'select' && requireInteger(args[1]) !== 0n))
     throw new RespError(`ERR ${name.toUpperCase()} is not allowed in cluster mode`);
-  const dbOptionAt = name === 'copy' ? args.findIndex((arg, index) => index > 2 && keywordOf(arg) === 'DB') : -1;
+  if (name !== 'copy') return;
+  // Skip the source and destination keys, which could be named DB.
+  const dbOptionAt = args.findIndex((arg, index) => index > 2 && keywordOf(arg) === 'DB');
   if (dbOptionAt > 0 && args[dbOptionAt + 1] && requireInteger(args[dbOptionAt + 1]) !== 0n)
     throw new RespError('ERR Copying to another database is not allowed in cluster mode');
 }

@@ -80,7 +80,8 @@ export class ScriptCache<Script extends CachedScript> {
     this.#shares.set(owner, share);
     // Evict before inserting, so that the new script is kept even if it exceeds the limit by itself.
     share.bytes += bytesOf(script);
-    while (this.#evict(owner));
+    let hasEvicted = true;
+    while (hasEvicted) hasEvicted = this.#evictOneIfOverBudget(owner);
     share.scripts.set(script, { isUsed: false });
     this.#byDigest.set(script.sha, script);
     this.#byText.set(nameOf(script.text), script);
@@ -100,16 +101,17 @@ export class ScriptCache<Script extends CachedScript> {
   }
 
   /** Evicts one script if the budget that applies to this owner is exceeded. Returns whether it did. */
-  #evict(addingOwner: Owner): boolean {
+  #evictOneIfOverBudget(addingOwner: Owner): boolean {
     const isWriter = addingOwner === writersOwner;
     const competingShares = [...this.#shares].filter(([owner]) => (owner === writersOwner) === isWriter);
-    if (competingShares.reduce((sum, [, { bytes }]) => sum + bytes, 0) <= (isWriter ? maxWriterBytes : maxReaderBytes))
-      return false;
+    const usedBytes = competingShares.reduce((sum, [, { bytes }]) => sum + bytes, 0);
+    if (usedBytes <= (isWriter ? maxWriterBytes : maxReaderBytes)) return false;
     const [owner, share] = competingShares.reduce((largest, next) =>
       next[1].bytes > largest[1].bytes ? next : largest,
     );
     for (const [script, { isUsed }] of share.scripts) {
       share.scripts.delete(script);
+      // Second chance: a used script moves to the end of the map, where this loop can reach it again.
       if (isUsed) {
         share.scripts.set(script, { isUsed: false });
         continue;

@@ -26,14 +26,14 @@ export interface TimeLimitOptions {
 
 /**
  * Starts timing a script, and returns a function that throws once it has timed out
- * (docs/design/scripts.md#time-limits). `usedKeys` returns the number of distinct keys used so far. Work on new keys is
+ * (docs/design/scripts.md#time-limits). `usedKeyCount` returns the number of distinct keys used so far. Work on new keys is
  * exempt, because their number is limited separately. A script that deletes a large queue thus gets the time it needs,
  * while an endless loop gets only `timeoutMs`. `largestCollectionSize` returns the item count of the largest collection
  * used so far.
  */
 export function startTimeLimit(
   options: TimeLimitOptions,
-  usedKeys: () => number,
+  usedKeyCount: () => number,
   largestCollectionSize: () => number = () => 0,
 ): () => void {
   const { monotonicMs, cpuMs = monotonicMs, timeoutMs = defaultScriptTimeoutMs, announceBusy } = options;
@@ -54,9 +54,10 @@ export function startTimeLimit(
     firstCpuMs ??= cpuMs();
     // Cap at elapsed time, because the fallback, process-wide CPU time, can advance faster than the clock.
     const usedMs = Math.min(cpuMs() - firstCpuMs, nowMs - startedAtMs);
-    if (usedKeys() > keyCount) {
-      keyCount = usedKeys();
-      // Allow double the time: after its last key, a script may remove as many index members, or return what it read.
+    if (usedKeyCount() > keyCount) {
+      keyCount = usedKeyCount();
+      // Exempt twice the time used so far, because a script may need as long again after its last new key, for example
+      // to return what it has read.
       exemptMs = Math.min(2 * usedMs, keyCount * extraMsPerKey);
     }
     if (usedMs - exemptMs > timeoutMs + largestCollectionSize() * extraMsPerItem)

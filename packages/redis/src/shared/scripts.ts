@@ -5,7 +5,6 @@ import { redisVersion, redisVersionNumber } from '../syntax/version.js';
 import { type FunctionFlag, FunctionLibraries, functionFlags } from './function-libraries.js';
 import { typedReplies } from './lua-values.js';
 import { ScriptCache, writersOwner } from './script-cache.js';
-
 import { startTimeLimit, type TimeLimitOptions } from './script-time-limit.js';
 
 const alwaysZero = (): number => 0;
@@ -25,10 +24,10 @@ export class Scripts {
   readonly #timeLimitOptions: TimeLimitOptions;
   #machine: LuaMachine<RespReply> | undefined;
   /** The most recently decoded libraries, cached with their encoded form. */
-  #libraries: { readonly bytes: Uint8Array; readonly libraries: FunctionLibraries } | undefined;
+  #cachedLibraries: { readonly bytes: Uint8Array; readonly libraries: FunctionLibraries } | undefined;
 
-  constructor(limit: TimeLimitOptions) {
-    this.#timeLimitOptions = limit;
+  constructor(timeLimitOptions: TimeLimitOptions) {
+    this.#timeLimitOptions = timeLimitOptions;
   }
 
   /** The memory used by script sources, and by the interpreter with its compiled scripts. */
@@ -53,9 +52,9 @@ export class Scripts {
   /** Decodes the stored function libraries. `bytes` is undefined if there are none. */
   libraries(bytes: Uint8Array | undefined): FunctionLibraries {
     if (!bytes) return FunctionLibraries.decode(undefined);
-    if (!this.#libraries || Buffer.compare(this.#libraries.bytes, bytes) !== 0)
-      this.#libraries = { bytes, libraries: FunctionLibraries.decode(bytes) };
-    return this.#libraries.libraries;
+    if (!this.#cachedLibraries || Buffer.compare(this.#cachedLibraries.bytes, bytes) !== 0)
+      this.#cachedLibraries = { bytes, libraries: FunctionLibraries.decode(bytes) };
+    return this.#cachedLibraries.libraries;
   }
 
   /** Compiles a script. Throws a `RespError` that describes the syntax error. */
@@ -76,15 +75,15 @@ export class Scripts {
     keys: readonly Uint8Array[],
     args: readonly Uint8Array[],
     host: LuaHost,
-    usedKeys: () => number = alwaysZero,
-    largestSize: () => number = alwaysZero,
+    usedKeyCount: () => number = alwaysZero,
+    largestCollectionSize: () => number = alwaysZero,
   ): RespReply {
     try {
       return this.#loadMachine().run(
         script,
         { keys, args },
         host,
-        startTimeLimit(this.#timeLimitOptions, usedKeys, largestSize),
+        startTimeLimit(this.#timeLimitOptions, usedKeyCount, largestCollectionSize),
       );
     } catch (error) {
       throw translateError(error);
@@ -122,12 +121,9 @@ export function sha1(text: Uint8Array): string {
 export function parseShebang(text: Uint8Array): Pick<Script, 'source' | 'flags'> {
   // A shebang line starts with `#!`, and ends at the first line feed.
   if (text[0] !== 0x23 || text[1] !== 0x21) return { source: text, flags: undefined };
-  const end = text.indexOf(0x0a);
-  const [engine, ...options] = Buffer.from(text.subarray(0, end === -1 ? text.length : end))
-    .toString()
-    .trim()
-    .split(/\s+/);
-  if (end === -1) throw new RespError('ERR Invalid script shebang');
+  const lineEnd = text.indexOf(0x0a);
+  if (lineEnd === -1) throw new RespError('ERR Invalid script shebang');
+  const [engine, ...options] = Buffer.from(text.subarray(0, lineEnd)).toString().trim().split(/\s+/);
   if (engine !== '#!lua') throw new RespError(`ERR Unexpected engine in script shebang: ${engine}`);
   const flags: FunctionFlag[] = [];
   for (const option of options) {
@@ -140,5 +136,5 @@ export function parseShebang(text: Uint8Array): Pick<Script, 'source' | 'flags'>
     }
   }
   // Keep the line break so that errors report the right line numbers.
-  return { source: text.subarray(end), flags };
+  return { source: text.subarray(lineEnd), flags };
 }

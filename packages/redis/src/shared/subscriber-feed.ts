@@ -5,7 +5,7 @@ import type { RelayLinks } from '../node/relay.js';
 import { type SubscriptionKind, type Subscriptions, subscriptionKinds } from './subscriptions.js';
 
 /*
- * The only part of a message with the topic `subscribers`:
+ * The body of a feed message, which has the relay topic `subscribers`:
  *
  *   isFirst:u8 | any number of (kind:u8 | name:bytes | count:varint)
  *
@@ -63,19 +63,23 @@ export class SubscriberFeed {
   /** Sends all changes made so far. */
   *sendInSteps(): Steps<void> {
     const targetCount = this.#sentCount + this.#unsentChanges.length;
-    for (this.send(); this.#sentCount < targetCount; this.send()) yield;
+    this.send();
+    while (this.#sentCount < targetCount) {
+      yield;
+      this.send();
+    }
   }
 
   /** Call when a peer may have missed a message, so that it gets a new copy. */
-  forget(id: number): void {
-    this.#feeds.delete(id);
+  forget(peerId: number): void {
+    this.#feeds.delete(peerId);
   }
 
   /** Starts sending a new full copy to a node. */
-  copyTo(id: number): void {
+  copyTo(peerId: number): void {
     const remainder = this.#subscriptions.all();
-    this.#feeds.set(id, remainder);
-    this.#sendTo(id, this.#encodeNext(remainder, { isFirst: true }).bytes);
+    this.#feeds.set(peerId, remainder);
+    this.#sendTo(peerId, this.#encodeNext(remainder, { isFirst: true }).bytes);
   }
 
   /** Sends pending messages, continuing in later turns if needed. Failed peers are retried on the next call. */
@@ -84,17 +88,28 @@ export class SubscriberFeed {
     this.#unsentChanges = this.#unsentChanges.slice(changes.count);
     this.#sentCount += changes.count;
     if (this.#unsentChanges.length > 0) this.#sendSoon();
-    for (const [id, remainder] of this.#feeds)
-      for (const { bytes, count } of [changes, this.#encodeNext(remainder)]) if (count > 0) this.#sendTo(id, bytes);
+    for (const [peerId, remainder] of this.#feeds) {
+      const copyChunk = this.#encodeNext(remainder);
+      if (changes.count > 0) this.#sendTo(peerId, changes.bytes);
+      if (copyChunk.count > 0) this.#sendTo(peerId, copyChunk.bytes);
+    }
     if (!this.#hasHadSubscribers) return;
     // Probe with an empty message first, to avoid encoding a copy for a node that is down.
-    for (const id of this.#links.others())
-      if (!this.#feeds.has(id) && this.#sendTo(id, Uint8Array.of(0))) this.copyTo(id);
+    for (const peerId of this.#links.others()) {
+      if (this.#feeds.has(peerId)) continue;
+      const emptyMessage = Uint8Array.of(0);
+      const isReachable = this.#sendTo(peerId, emptyMessage);
+      if (isReachable) this.copyTo(peerId);
+    }
   }
 
-  #sendTo(id: number, bytes: Uint8Array): boolean {
-    const isSent = this.#links.send(id, { topic: RelayTopic.subscribers, parts: [bytes] });
-    if (!isSent) this.forget(id);
+  /**
+   * Sends a message, and returns whether that succeeded. A failure ends the peer's feed. A full message schedules
+   * another `send`, because more may remain.
+   */
+  #sendTo(peerId: number, bytes: Uint8Array): boolean {
+    const isSent = this.#links.send(peerId, { topic: RelayTopic.subscribers, parts: [bytes] });
+    if (!isSent) this.forget(peerId);
     else if (bytes.length >= targetMessageBytes) this.#sendSoon();
     return isSent;
   }

@@ -47,7 +47,7 @@ export class Subscriptions {
   readonly #pendingConfirmations = new TextMap<Promise<void>>();
   /** The clients for which `subscribeInSteps` is running. */
   readonly #subscribingClients = new Set<Subscriber>();
-  readonly #limit = new FairLimit(maxTotalNameBytes);
+  readonly #memoryLimit = new FairLimit(maxTotalNameBytes);
   /** Called before a name's subscriber count changes. */
   onCountChange: ((kind: SubscriptionKind, name: string) => void) | undefined;
   /** Called when a name gets its first subscriber or loses its last one. Resolves when the change is in effect. */
@@ -55,8 +55,8 @@ export class Subscriptions {
 
   /**
    * Subscribes a client to names in steps, and calls `onAdded` after each name. The promise, if any, tells when that
-   * subscription is in effect. Throws a `RespError` without any change if the client would exceed its share. Ends early
-   * after `deleteAll`.
+   * subscription is in effect. Throws a `RespError` without any change if the client would exceed its share of
+   * memory. Ends early after `deleteAll`.
    */
   *subscribeInSteps(
     kind: SubscriptionKind,
@@ -69,22 +69,26 @@ export class Subscriptions {
     let bytes = 0;
     this.#subscribingClients.add(client);
     try {
-      yield* this.#eachName(names, client, (name) => {
+      // Measure the new names first, so that the client subscribes to either all or none of them.
+      yield* this.#forEachName(names, client, (name) => {
         const text = nameOf(name);
-        const { size } = newNames;
         texts.push(text);
-        if (!client.subscriptions[kind].has(text) && newNames.add(text).size > size)
-          bytes += text.length + nameOverheadBytes;
+        if (client.subscriptions[kind].has(text)) return;
+        // Comparing sizes detects a repeated name without a second lookup.
+        const sizeBefore = newNames.size;
+        newNames.add(text);
+        if (newNames.size > sizeBefore) bytes += text.length + nameOverheadBytes;
       });
       if (!this.#subscribingClients.has(client)) return;
       this.#reserve(client, bytes);
-      yield* this.#eachName(names, client, (name, at) => onAdded(name, this.#add(kind, texts[at]!, client)));
+      yield* this.#forEachName(names, client, (name, at) => onAdded(name, this.#add(kind, texts[at]!, client)));
     } finally {
       this.#subscribingClients.delete(client);
     }
   }
 
-  *#eachName(
+  /** Visits each name, yielding regularly. Stops if `deleteAll` is called for the client in the meantime. */
+  *#forEachName(
     names: readonly Uint8Array[],
     client: Subscriber,
     visit: (name: Uint8Array, at: number) => void,
@@ -99,12 +103,13 @@ export class Subscriptions {
   }
 
   #reserve(client: Subscriber, bytes: number): void {
-    if (this.#limit.take(client, bytes)) return;
+    if (this.#memoryLimit.take(client, bytes)) return;
     throw new RespError(
-      `ERR the new subscriptions need ${bytes} bytes, but clients are already using ${this.#limit.bytes} of ${maxTotalNameBytes}, and one client may use only as much as it leaves free for others. Nothing was subscribed`,
+      `ERR the new subscriptions need ${bytes} bytes, but clients are already using ${this.#memoryLimit.bytes} of ${maxTotalNameBytes}, and one client may use only as much as it leaves free for others. Nothing was subscribed`,
     );
   }
 
+  /** Adds a subscription whose memory is already reserved. Returns a promise if it is not in effect yet. */
   #add(kind: SubscriptionKind, name: string, client: Subscriber): Promise<void> | undefined {
     const clientNames = client.subscriptions[kind];
     if (clientNames.has(name)) return undefined;
@@ -130,35 +135,41 @@ export class Subscriptions {
 
   delete(kind: SubscriptionKind, name: string, client: Subscriber): void {
     if (!client.subscriptions[kind].delete(name)) return;
-    this.#limit.give(client, name.length + nameOverheadBytes);
-    this.#remove(kind, name, client);
+    this.#memoryLimit.give(client, name.length + nameOverheadBytes);
+    this.#removeFromIndex(kind, name, client);
   }
 
   deleteAll(client: Subscriber): void {
     this.#subscribingClients.delete(client);
-    this.#limit.giveAll(client);
+    this.#memoryLimit.giveAll(client);
     for (const kind of subscriptionKinds) {
-      for (const name of client.subscriptions[kind]) this.#remove(kind, name, client);
+      for (const name of client.subscriptions[kind]) this.#removeFromIndex(kind, name, client);
       client.subscriptions[kind].clear();
     }
   }
 
-  #remove(kind: SubscriptionKind, name: string, client: Subscriber): void {
+  #removeFromIndex(kind: SubscriptionKind, name: string, client: Subscriber): void {
     this.onCountChange?.(kind, name);
     const clients = this.#clients[kind].get(name)!;
-    if (clients.size > 1) return void clients.delete(client);
+    if (clients.size > 1) {
+      clients.delete(client);
+      return;
+    }
     this.#clients[kind].delete(name);
     if (kind === 'pattern') this.#patterns.delete(name);
     // Ignore a failure: any messages that still arrive simply have no recipients.
     this.onInterestChange?.(kind, name, false).catch(() => {});
   }
 
-  /** Delivers a message to local subscribers, only on ports with `role` if given. Returns the receiver count. */
+  /**
+   * Delivers a message to local subscribers, only on ports with `role` if given, and returns the receiver count.
+   * Disconnects clients whose patterns could not be tested within the work budget.
+   */
   deliver(kind: 'channel' | 'shard', channel: Uint8Array, message: Uint8Array, role?: RespRole): number {
     const name = nameOf(channel);
     let count = this.deliverTo(kind, name, channel, message, role);
     if (kind === 'shard' || this.#clients.pattern.size === 0) return count;
-    const { matching, untested } = this.#patterns.match(name, channel, this.#rank);
+    const { matching, untested } = this.#patterns.match(name, channel, this.#prioritizePatterns);
     for (const pattern of matching) count += this.deliverTo('pattern', pattern, channel, message, role);
     for (const pattern of untested)
       for (const client of this.#clients.pattern.get(pattern) ?? []) this.#disconnect(client);
@@ -169,14 +180,15 @@ export class Subscriptions {
    * Prioritizes patterns when not all can be tested. Clients with the fewest pattern bytes come first
    * (docs/design/messages.md#pattern-matching).
    */
-  readonly #rank = (candidates: readonly string[]): readonly string[] => {
-    const bytes = new Map<Subscriber, number>();
+  readonly #prioritizePatterns = (candidates: readonly string[]): readonly string[] => {
+    const patternBytes = new Map<Subscriber, number>();
     const clientsOf = (pattern: string): Subscriber[] => [...this.#clients.pattern.get(pattern)!];
     for (const pattern of candidates)
-      for (const client of clientsOf(pattern)) bytes.set(client, (bytes.get(client) ?? 0) + pattern.length);
+      for (const client of clientsOf(pattern))
+        patternBytes.set(client, (patternBytes.get(client) ?? 0) + pattern.length);
     const weighted = candidates.map((pattern) => ({
       pattern,
-      weight: clientsOf(pattern).reduce((least, client) => Math.min(least, bytes.get(client)!), Infinity),
+      weight: clientsOf(pattern).reduce((least, client) => Math.min(least, patternBytes.get(client)!), Infinity),
     }));
     return weighted.sort((a, b) => a.weight - b.weight).map(({ pattern }) => pattern);
   };
@@ -217,7 +229,7 @@ export class Subscriptions {
     const name = nameOf(channel);
     let count = this.count(kind, name);
     if (kind === 'channel')
-      for (const pattern of this.#patterns.match(name, channel, this.#rank).matching)
+      for (const pattern of this.#patterns.match(name, channel, this.#prioritizePatterns).matching)
         count += this.count('pattern', pattern);
     return count;
   }

@@ -31,20 +31,22 @@ export interface Topology {
 
 /** Returns the live nodes that have a port for this role, master first. This node must have such a port. */
 export function endpointsOf({ status, isAlive, portOf }: Topology, role: RespRole): readonly [Endpoint, ...Endpoint[]] {
-  const { id: self, rpcAddr, leader, servers } = status();
-  const liveServers = servers.filter(({ id }) => id === self || isAlive(id));
-  const candidates = liveServers.some(({ id }) => id === self) ? liveServers : [{ id: self, rpcAddr }, ...liveServers];
+  const { id: ownName, rpcAddr, leader, servers } = status();
+  const liveServers = servers.filter(({ id }) => id === ownName || isAlive(id));
+  const candidates = liveServers.some(({ id }) => id === ownName)
+    ? liveServers
+    : [{ id: ownName, rpcAddr }, ...liveServers];
   const rankOf = (name: string): number => {
     if (name === leader) return 0;
-    return name === self ? 1 : 2;
+    return name === ownName ? 1 : 2;
   };
   const [first, ...rest] = candidates
     .flatMap(({ id: name, rpcAddr: address }): Endpoint[] => {
-      const colon = address.lastIndexOf(':');
+      const colonAt = address.lastIndexOf(':');
       // Remove the brackets around an IPv6 address.
-      const host = address.slice(0, colon).replace(/^\[|\]$/g, '');
-      const port = role === 'mixed' ? Number(address.slice(colon + 1)) : portOf(name, role);
-      return port === undefined ? [] : [{ name, host, port, id: runIdOf(name), isSelf: name === self }];
+      const host = address.slice(0, colonAt).replace(/^\[|\]$/g, '');
+      const port = role === 'mixed' ? Number(address.slice(colonAt + 1)) : portOf(name, role);
+      return port === undefined ? [] : [{ name, host, port, id: runIdOf(name), isSelf: name === ownName }];
     })
     .sort((a, b) => rankOf(a.name) - rankOf(b.name) || (a.name < b.name ? -1 : 1));
   // If the leader is down, it is not listed and this node comes first.

@@ -20,12 +20,15 @@ const keyOverheadBytes = 250;
 const extraReaderBytes = 16;
 /** Maximum number of a client's own writes whose changes have not arrived here yet. */
 const maxOwnRevisions = 10_000;
+/** The revision of an invalidation that no client's write caused. */
+const noRevision = 0;
 /** The channel on which RESP2 clients receive invalidations. */
 const invalidationChannel = '__redis__:invalidate';
 
 /** The options of CLIENT TRACKING. */
 export interface TrackingOptions {
   readonly isBroadcast: boolean;
+  /** Set by NOLOOP: the client is not notified of its own writes. */
   readonly isNoLoop: boolean;
   /** Which reads are tracked: all, those after CACHING YES, or all but those after CACHING NO. */
   readonly reads: 'all' | 'optin' | 'optout';
@@ -39,7 +42,7 @@ export interface TrackingOptions {
 interface Invalidation {
   /** The changed key, or undefined for all keys. */
   readonly name: string | undefined;
-  /** The revision of the write, or 0 if no client's write caused the invalidation. */
+  /** The revision of the write that caused the invalidation, or `noRevision`. */
   readonly revision: number;
   /** The matching prefix, in BCAST mode. */
   readonly prefix?: string;
@@ -73,11 +76,11 @@ export class Tracking {
   readonly #clients: ReadonlyMap<number, TrackedClient>;
   readonly #cache: Pick<RespCache, 'listen'>;
   #stopListening: () => void = () => {};
-  readonly #trackers = new Set<TrackedClient>();
+  readonly #trackingClients = new Set<TrackedClient>();
   /** The clients whose `batches` are not empty. */
   readonly #clientsWithBatches = new Set<TrackedClient>();
   /** Maps each key to the IDs of the clients that have read it. */
-  readonly #readers = new TextMap<Set<number>>();
+  readonly #readersByKey = new TextMap<Set<number>>();
   #bytes = 0;
   #readerCount = 0;
   #maxKeys = 1_000_000;
@@ -94,15 +97,15 @@ export class Tracking {
 
   set maxKeys(count: number) {
     this.#maxKeys = count;
-    this.#trim();
+    this.#enforceLimits();
   }
 
   get clientCount(): number {
-    return this.#trackers.size;
+    return this.#trackingClients.size;
   }
 
   get keyCount(): number {
-    return this.#readers.size;
+    return this.#readersByKey.size;
   }
 
   /** The total number of readers across all keys. */
@@ -112,9 +115,10 @@ export class Tracking {
 
   /** The number of distinct BCAST prefixes across all clients. */
   get prefixes(): number {
-    return new Set([...this.#trackers].flatMap(({ tracking }) => tracking!.prefixes)).size;
+    return new Set([...this.#trackingClients].flatMap(({ tracking }) => tracking!.prefixes)).size;
   }
 
+  /** Enables tracking for a client. If it is already enabled, replaces the options and keeps the state. */
   start(client: TrackedClient, options: TrackingOptions): void {
     const initialState = {
       caching: undefined,
@@ -124,22 +128,23 @@ export class Tracking {
       batches: new Map(),
     };
     client.tracking = { ...initialState, ...client.tracking, ...options };
-    this.#trackers.add(client);
+    this.#trackingClients.add(client);
     // Start listening only when the first client enables tracking, so that changes cost nothing until then.
-    if (this.#trackers.size > 1) return;
+    if (this.#trackingClients.size > 1) return;
     this.#stopListening();
-    this.#stopListening = this.#cache.listen((change) => this.#onChange(change));
+    this.#stopListening = this.#cache.listen((cacheChange) => this.#onChange(cacheChange));
   }
 
   stop(client: TrackedClient): void {
     client.tracking = undefined;
-    if (!this.#trackers.delete(client) || this.#trackers.size > 0) return;
+    const wasTracking = this.#trackingClients.delete(client);
+    if (!wasTracking || this.#trackingClients.size > 0) return;
     this.#stopListening();
     this.#clearReaders();
   }
 
   #clearReaders(): void {
-    this.#readers.clear();
+    this.#readersByKey.clear();
     this.#bytes = 0;
     this.#readerCount = 0;
   }
@@ -149,10 +154,9 @@ export class Tracking {
    * Undefined if they are not tracked.
    */
   createKeyTracker({ id, tracking }: TrackedClient): ((names: readonly string[]) => void) | undefined {
-    const isTracked =
-      tracking &&
-      !tracking.isBroadcast &&
-      (tracking.reads === 'all' || tracking.caching === 'yes' || (tracking.reads === 'optout' && !tracking.caching));
+    if (!tracking || tracking.isBroadcast) return undefined;
+    const { reads, caching } = tracking;
+    const isTracked = reads === 'all' || caching === 'yes' || (reads === 'optout' && !caching);
     return isTracked ? (names) => this.#addReader(id, names) : undefined;
   }
 
@@ -176,7 +180,7 @@ export class Tracking {
 
   #addReader(id: number, names: readonly string[]): void {
     for (const name of names) {
-      const readers = this.#readers.get(name);
+      const readers = this.#readersByKey.get(name);
       if (readers) {
         if (readers.has(id)) continue;
         readers.add(id);
@@ -184,34 +188,34 @@ export class Tracking {
         this.#readerCount++;
         continue;
       }
-      this.#readers.set(name, new Set([id]));
+      this.#readersByKey.set(name, new Set([id]));
       this.#bytes += name.length + keyOverheadBytes;
       this.#readerCount++;
     }
-    this.#trim();
+    this.#enforceLimits();
   }
 
   /** Invalidates the oldest keys until the table is within its limits. */
-  #trim(): void {
-    while (this.#bytes > maxTableBytes || (this.#maxKeys > 0 && this.#readers.size > this.#maxKeys)) {
-      const oldest = this.#readers.oldestKey();
+  #enforceLimits(): void {
+    while (this.#bytes > maxTableBytes || (this.#maxKeys > 0 && this.#readersByKey.size > this.#maxKeys)) {
+      const oldest = this.#readersByKey.oldestKey();
       if (oldest === undefined) break;
-      this.#invalidate({ name: oldest, revision: 0 });
+      this.#invalidate({ name: oldest, revision: noRevision });
     }
   }
 
   #onChange({ kind, key, revision: changeRevision }: Change): void {
     // Expiry and eviction never count as a client's own write.
-    const revision = kind === 'expired' || kind === 'evicted' ? 0 : changeRevision;
+    const revision = kind === 'expired' || kind === 'evicted' ? noRevision : changeRevision;
     if (kind === 'clear' || kind === 'replaced') {
       this.#clearReaders();
-      for (const client of this.#trackers) this.#notify(client, { name: undefined, revision });
+      for (const client of this.#trackingClients) this.#notify(client, { name: undefined, revision });
       return;
     }
     const name = nameOf(key);
     const clientKey = nameOf(keyWithoutDatabase(key));
     this.#invalidate({ name, revision });
-    for (const client of this.#trackers) {
+    for (const client of this.#trackingClients) {
       const { isBroadcast, prefixes } = client.tracking!;
       const prefix = prefixOf(clientKey, prefixes);
       // As in Redis, the same key in several databases is reported once.
@@ -219,29 +223,35 @@ export class Tracking {
     }
   }
 
-  #invalidate(change: Invalidation & { readonly name: string }): void {
-    const { name } = change;
-    const readers = this.#readers.get(name);
+  /** Stops tracking a key, and notifies the clients that have read it. */
+  #invalidate(invalidation: Invalidation & { readonly name: string }): void {
+    const { name } = invalidation;
+    const readers = this.#readersByKey.get(name);
     if (!readers) return;
-    this.#readers.delete(name);
+    this.#readersByKey.delete(name);
     this.#bytes -= name.length + keyOverheadBytes + extraReaderBytes * (readers.size - 1);
     this.#readerCount -= readers.size;
     for (const id of readers) {
       const client = this.#clients.get(id);
-      if (client?.tracking && !client.tracking.isBroadcast) this.#notify(client, change);
+      if (client?.tracking && !client.tracking.isBroadcast) this.#notify(client, invalidation);
     }
   }
 
-  #notify(client: TrackedClient, change: Invalidation): void {
+  /** Sends an invalidation, holds it while the client's NOLOOP writes are in flight, or batches it for BCAST. */
+  #notify(client: TrackedClient, invalidation: Invalidation): void {
     const { tracking } = client;
+    if (!tracking) return;
     // With NOLOOP, skip the client's own write, and forget its revision.
-    if (!tracking || (change.revision > 0 && tracking.ownRevisions.delete(change.revision))) return;
-    if (tracking.writesInFlight > 0) tracking.heldInvalidations.push(change);
-    else if (change.name === undefined) this.#send(client, undefined);
-    else if (!tracking.isBroadcast) this.#send(client, [change.name]);
+    if (invalidation.revision > noRevision) {
+      const wasOwnWrite = tracking.ownRevisions.delete(invalidation.revision);
+      if (wasOwnWrite) return;
+    }
+    if (tracking.writesInFlight > 0) tracking.heldInvalidations.push(invalidation);
+    else if (invalidation.name === undefined) this.#send(client, undefined);
+    else if (!tracking.isBroadcast) this.#send(client, [invalidation.name]);
     else {
       const { batches } = tracking;
-      const { name, prefix = '' } = change;
+      const { name, prefix = '' } = invalidation;
       if (this.#clientsWithBatches.size === 0) process.nextTick(() => this.sendBatches());
       this.#clientsWithBatches.add(client);
       const batch = batches.get(prefix);
@@ -256,6 +266,7 @@ export class Tracking {
       this.#clientsWithBatches.delete(client);
       if (!client.tracking) continue;
       const { batches } = client.tracking;
+      // Check `tracking` before each message, in case sending the previous one closed the connection.
       for (const prefix of [...batches.keys()].sort())
         if (client.tracking) this.#send(client, [...batches.get(prefix)!]);
       batches.clear();
@@ -298,7 +309,9 @@ function prefixOf(key: string, sortedPrefixes: readonly string[]): string | unde
   return low > 0 && key.startsWith(sortedPrefixes[low - 1]!) ? sortedPrefixes[low - 1] : undefined;
 }
 
-/** Returns the revisions that a command produced. Its changes have consecutive revisions. */
+/**
+ * Returns the revisions that a command produced. Those of a `setMany` are consecutive, and end at the reply's revision.
+ */
 export function revisionsOf(command: Command, { revision, results }: Reply): readonly number[] {
   if (command.type === CommandType.setMany) return command.sets.map((_, at) => revision - at);
   return (results ?? [{ revision }]).map((result) => result.revision);

@@ -21,6 +21,7 @@ export class Traffic {
   #closedTotals: TrafficBytes = { received: 0, sent: 0 };
   /** The sample at the start of the averaging window. */
   #windowStart: Sample;
+  /** Replaces `#windowStart` once it is `minWindowMs` old, so that the window never becomes too short. */
   #nextWindowStart: Sample;
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {

@@ -7,7 +7,7 @@ export const wrongType = (): RespError =>
   new RespError('WRONGTYPE Operation against a key holding the wrong kind of value');
 export const wrongArity = (name: string): RespError =>
   new RespError(`ERR wrong number of arguments for '${name}' command`);
-const notInteger = 'ERR value is not an integer or out of range';
+const notIntegerMessage = 'ERR value is not an integer or out of range';
 
 /** Longer than any option name. */
 const maxWordBytes = 256;
@@ -29,7 +29,7 @@ export function cStringOf(bytes: Uint8Array): string {
 }
 
 /** Parses a signed 64-bit integer. Throws a `RespError` with `message` if it is invalid. */
-export function requireInteger(argument: Uint8Array | undefined, message: string = notInteger): bigint {
+export function requireInteger(argument: Uint8Array | undefined, message: string = notIntegerMessage): bigint {
   const value = argument && parseInteger(argument);
   if (value === undefined) throw new RespError(message);
   return value;
@@ -52,6 +52,9 @@ export function notDouble(): RespError {
   return new RespError("ERR One or more scores can't be converted into double");
 }
 
+/** The meanings of `count` in a reply of type `ReplyType.notInteger`. */
+const NumberFault = { overflow: 1, nanScore: 2, invalidSortWeight: 3 } as const;
+
 /** Throws the matching Redis error if a write was rejected. */
 export function throwIfRejected(reply: Reply): void {
   if (reply.type === ReplyType.full) throw new RespError("OOM command not allowed when used memory > 'maxmemory'.");
@@ -61,10 +64,11 @@ export function throwIfRejected(reply: Reply): void {
     throw toError(new DcacheError('unknown-outcome', 'the response was lost'));
   if (reply.type === ReplyType.wrongType) throw wrongType();
   if (reply.type !== ReplyType.notInteger) return;
-  // In a `notInteger` reply, `count` gives the reason: 1 is an overflow, 2 a NaN score, and 3 an invalid SORT weight.
-  if (reply.count === 3) throw notDouble();
-  if (reply.count === 2) throw new RespError('ERR resulting score is not a number (NaN)');
-  throw new RespError(reply.count === 1 ? 'ERR increment or decrement would overflow' : notInteger);
+  if (reply.count === NumberFault.invalidSortWeight) throw notDouble();
+  if (reply.count === NumberFault.nanScore) throw new RespError('ERR resulting score is not a number (NaN)');
+  throw new RespError(
+    reply.count === NumberFault.overflow ? 'ERR increment or decrement would overflow' : notIntegerMessage,
+  );
 }
 
 /**

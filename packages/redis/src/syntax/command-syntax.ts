@@ -9,14 +9,16 @@ export interface Argument {
   /** The keyword that precedes the value, such as COUNT. A `pure-token` argument has no value. */
   readonly token?: string | undefined;
   readonly flags: readonly string[];
+  /** The members of a `block`, or the alternatives of a `oneof`. */
   readonly parts?: readonly Argument[];
 }
 
+const digitZero = 0x30;
 const keyNames = /^(key\d?|source|destination|destkey|sourcekey|newkey)$/;
 const integerNames =
   /^(seconds|milliseconds|offset|start|end|index\d?|count|numkeys|numfields|timeout|db|destination-db|increment|decrement)$/;
 
-/** Parses a sequence up to its closing bracket or the end of the input. Alternatives are merged into one argument. */
+/** Consumes `words` up to the closing bracket or the end of the input. Alternatives are merged into one argument. */
 function readSequence(words: string[]): readonly Argument[] {
   const alternatives: Argument[][] = [[]];
   for (let word = words.shift(); word !== undefined && word !== ']' && word !== ')'; word = words.shift()) {
@@ -117,34 +119,38 @@ export function keyRangeOf(parts: readonly Argument[]): KeyRange | undefined {
   const before = parts.slice(0, at);
   if (at === -1 || !before.every(isFixed) || before.some(({ name }) => name === 'numkeys')) return undefined;
   const first = before.reduce((sum, part) => sum + minWordCount(part), 1);
-  let count = 1;
-  while (!isRepeated(parts[at + count - 1]!) && parts[at + count] && isKey(parts[at + count]!)) count++;
-  const last = parts[at + count - 1]!;
-  if (!isRepeated(last)) return [first, first + count - 1, 1];
-  const trailing = parts.slice(at + count).reduce((sum, part) => sum + minWordCount(part), 0);
-  return [first, -1 - trailing, last.parts ? minWordCount(last) : 1];
+  // The run ends at a repeated key, or before the first argument that is not a key.
+  let end = at + 1;
+  while (end < parts.length && isKey(parts[end]!) && !isRepeated(parts[end - 1]!)) end++;
+  const last = parts[end - 1]!;
+  const keyCount = end - at;
+  if (!isRepeated(last)) return [first, first + keyCount - 1, 1];
+  const trailingWordCount = parts.slice(end).reduce((sum, part) => sum + minWordCount(part), 0);
+  return [first, -1 - trailingWordCount, last.parts ? minWordCount(last) : 1];
 }
 
 /** Derives `CommandSpec.keysAt` for commands with `numkeys`. Returns undefined for other commands. */
 export function keysAtOf(parts: readonly Argument[]): CommandSpec['keysAt'] {
-  // The position of `numkeys` among the arguments, which start with the command name. In `parts`, it indexes the keys.
-  const at = parts.findIndex(({ name }) => name === 'numkeys') + 1;
-  if (at === 0) return undefined;
-  const fixedKeyPositions = parts.slice(0, at - 1).flatMap((part, index) => (isKey(part) ? [index + 1] : []));
+  const numKeysPartIndex = parts.findIndex(({ name }) => name === 'numkeys');
+  if (numKeysPartIndex === -1) return undefined;
+  // Unlike `parts`, a command's arguments start with its name.
+  const numKeysAt = numKeysPartIndex + 1;
+  const keysPart = parts[numKeysPartIndex + 1];
+  const fixedKeyPositions = parts.slice(0, numKeysPartIndex).flatMap((part, index) => (isKey(part) ? [index + 1] : []));
   // Each key may be followed by a value.
-  const step = parts[at]?.type === 'block' && isKey(parts[at]!) ? minWordCount(parts[at]!) : 1;
+  const step = keysPart?.type === 'block' && isKey(keysPart) ? minWordCount(keysPart) : 1;
   return (args) => {
-    const countArgument = args[at];
+    const countArgument = args[numKeysAt];
     // Fast path for a single-digit count.
-    const digit = countArgument?.length === 1 ? countArgument[0]! - 0x30 : -1;
+    const digit = countArgument?.length === 1 ? countArgument[0]! - digitZero : -1;
     const count = digit >= 0 && digit <= 9 ? digit : Number(countArgument && textOf(countArgument));
-    if (!(Number.isInteger(count) && count > 0 && step * count < args.length - at)) return undefined;
+    if (!(Number.isInteger(count) && count > 0 && step * count < args.length - numKeysAt)) return undefined;
     const positions = new Array<number>(fixedKeyPositions.length + count);
     for (let index = 0; index < positions.length; index++)
       positions[index] =
         index < fixedKeyPositions.length
           ? fixedKeyPositions[index]!
-          : at + 1 + step * (index - fixedKeyPositions.length);
+          : numKeysAt + 1 + step * (index - fixedKeyPositions.length);
     return positions;
   };
 }

@@ -40,11 +40,12 @@ const outageCodes: ReadonlySet<ErrorCode> = new Set([
 export function toError(thrown: unknown): RespError {
   if (thrown instanceof RespError) return thrown;
   const error = toDcacheError(thrown);
-  // Check the cause too, because a sliced command reports an unknown outcome regardless of what stopped it.
-  const { code } = error.cause instanceof DcacheError ? error.cause : error;
+  // Check the cause too, because a large command that runs as several writes reports an unknown outcome regardless of
+  // what stopped it.
+  const { code: causeCode } = error.cause instanceof DcacheError ? error.cause : error;
   const message = `${errorTable[error.code].resp} ${error.message}`;
-  if (!outageCodes.has(error.code) || !outageCodes.has(code) || error.cause instanceof RespError)
-    return new RespError(message);
+  const isOutage = outageCodes.has(error.code) && outageCodes.has(causeCode) && !(error.cause instanceof RespError);
+  if (!isOutage) return new RespError(message);
   return isUnknownOutcome(error.code) ? new UnknownOutcomeError(message) : new OutageError(message);
 }
 

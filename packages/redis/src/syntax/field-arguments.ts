@@ -15,6 +15,8 @@ import { expireConditions, expiryFromAmount, invalidTimeError, isExpiryWord, noE
 
 /** The latest field expiry time that Redis allows, which is in the year 4199. */
 const maxTimeMs = 2n ** 46n - 1n;
+/** An error message quotes at most this much of an unknown option. */
+const maxQuotedBytes = 128;
 
 const missingFieldsError = (): RespError =>
   new RespError('ERR Mandatory argument FIELDS is missing or not at the right position');
@@ -27,23 +29,23 @@ interface ListForm {
   readonly width: number;
   readonly badCountMessage: string;
   readonly tooFewMessage: string;
-  /** Builds the error for an unknown option. `isAfter` is true if it follows the field list. */
-  readonly unknown: (text: string, isAfter: boolean) => RespError;
+  /** Builds the error for an unknown option. `followsList` is true if it follows the field list. */
+  readonly unknownOptionError: (text: string, followsList: boolean) => RespError;
 }
 
 const namesForm: ListForm = {
   width: 1,
   badCountMessage: notPositiveMessage,
   tooFewMessage: countMismatchMessage,
-  unknown: (_, isAfter) => (isAfter ? new RespError(countMismatchMessage) : missingFieldsError()),
+  unknownOptionError: (_, followsList) => (followsList ? new RespError(countMismatchMessage) : missingFieldsError()),
 };
 
 const pairsForm: ListForm = {
   width: 2,
   badCountMessage: 'ERR invalid number of fields',
   tooFewMessage: 'ERR wrong number of arguments',
-  unknown: (text, isAfter) =>
-    new RespError(`ERR ${isAfter ? 'wrong number of arguments; ' : ''}unknown argument: ${text}`),
+  unknownOptionError: (text, followsList) =>
+    new RespError(`ERR ${followsList ? 'wrong number of arguments; ' : ''}unknown argument: ${text}`),
 };
 
 /**
@@ -68,7 +70,8 @@ function parseFieldList(
       continue;
     }
     const consumed = parseOption(at);
-    if (consumed === 0) throw form.unknown(textOf(args[at]!.subarray(0, 128)), list !== undefined);
+    if (consumed === 0)
+      throw form.unknownOptionError(textOf(args[at]!.subarray(0, maxQuotedBytes)), list !== undefined);
     at += consumed;
   }
   if (!list) throw missingFieldsError();
@@ -86,7 +89,8 @@ export function parseFieldExpiry(command: string, unit: string, time: Uint8Array
   const amount = requireInteger(time);
   if (amount < 0n) throw new RespError('ERR invalid expire time, must be >= 0');
   const expiry = expiryFromAmount(command, unit, amount, nowMs);
-  if (expiry.ms + (expiry.type === ExpiryType.after ? nowMs : 0) > maxTimeMs) throw invalidTimeError(command);
+  const expiresAtMs = expiry.ms + (expiry.type === ExpiryType.after ? nowMs : 0);
+  if (expiresAtMs > maxTimeMs) throw invalidTimeError(command);
   return expiry;
 }
 
@@ -115,23 +119,23 @@ export interface FieldOptions {
 
 /** Parses the options of HGETEX or HSETEX. */
 export function parseFieldOptions(command: 'hgetex' | 'hsetex', args: Arguments, nowMs: number): FieldOptions {
-  const isSet = command === 'hsetex';
-  const noExpiryOption = isSet ? 'KEEPTTL' : 'PERSIST';
+  const isHsetex = command === 'hsetex';
+  const untimedOption = isHsetex ? 'KEEPTTL' : 'PERSIST';
   let expiry: Expiry | undefined;
   let rules = 0;
-  const fields = parseFieldList(args, 2, isSet ? pairsForm : namesForm, (at) => {
+  const fields = parseFieldList(args, 2, isHsetex ? pairsForm : namesForm, (at) => {
     const option = keywordOf(args[at]);
-    if (isSet && (option === 'FNX' || option === 'FXX')) {
+    if (isHsetex && (option === 'FNX' || option === 'FXX')) {
       if (rules !== 0) throw new RespError('ERR Only one of FXX or FNX arguments can be specified');
       rules = option === 'FNX' ? PutRule.absent : PutRule.present;
       return 1;
     }
-    if (option !== noExpiryOption && !isExpiryWord(option)) return 0;
+    if (option !== untimedOption && !isExpiryWord(option)) return 0;
     if (expiry)
-      throw new RespError(`ERR Only one of EX, PX, EXAT, PXAT or ${noExpiryOption} arguments can be specified`);
-    if (option === noExpiryOption) expiry = isSet ? keepExpiry : noExpiry;
+      throw new RespError(`ERR Only one of EX, PX, EXAT, PXAT or ${untimedOption} arguments can be specified`);
+    if (option === untimedOption) expiry = isHsetex ? keepExpiry : noExpiry;
     else expiry = parseFieldExpiry(command, option, args[at + 1], nowMs);
-    return option === noExpiryOption ? 1 : 2;
+    return option === untimedOption ? 1 : 2;
   });
   return { fields, expiry, rules };
 }

@@ -70,7 +70,8 @@ export function literalsOf(pattern: Uint8Array): readonly (readonly [from: numbe
     }
     if (at > from) runs.push([from, at]);
     // Only the element's end is needed, so the byte to match is arbitrary.
-    const end = Math.abs(matchOne(pattern, at, 0));
+    const end = Math.abs(matchElement(pattern, at, 0));
+    // An escaped byte is literal, so it starts the next run.
     from = char === backslash ? end - 1 : end;
     at = end;
   }
@@ -81,32 +82,33 @@ export function literalsOf(pattern: Uint8Array): readonly (readonly [from: numbe
 /** Matches by backtracking to the last star only, so the cost is at most the product of the two lengths. */
 function matchesByBacktracking(pattern: Uint8Array, bytes: Uint8Array, budget: MatchBudget): boolean {
   let at = 0;
-  let position = 0;
+  let textAt = 0;
   let steps = 0;
   // The pattern position after the last star, or -1, and the text position at which that star's match ends.
-  let starAt = -1;
-  let starPosition = 0;
-  while (position < bytes.length && starAt !== pattern.length) {
+  let afterStarAt = -1;
+  let starMatchEnd = 0;
+  while (textAt < bytes.length && afterStarAt !== pattern.length) {
     if (pattern[at] === star) {
-      starAt = ++at;
-      starPosition = position;
+      afterStarAt = ++at;
+      starMatchEnd = textAt;
       steps++;
       continue;
     }
-    // As in `matchOne`, a negative position is a mismatch. The end of the pattern matches no byte.
-    const next = at < pattern.length ? matchOne(pattern, at, bytes[position]!) : -at - 1;
+    // As in `matchElement`, a negative position is a mismatch. The end of the pattern matches no byte.
+    const next = at < pattern.length ? matchElement(pattern, at, bytes[textAt]!) : -at - 1;
     steps += Math.abs(next) - at + 1;
     if (next > 0) {
       at = next;
-      position++;
-    } else if (starAt !== -1) {
-      at = starAt;
-      position = ++starPosition;
+      textAt++;
+    } else if (afterStarAt !== -1) {
+      at = afterStarAt;
+      textAt = ++starMatchEnd;
     } else break;
   }
   for (; pattern[at] === star; at++) steps++;
   budget.left -= steps;
-  return at >= pattern.length && (position === bytes.length || starAt === at);
+  // The whole pattern must be used, and so must the text, unless a trailing star matches its rest.
+  return at >= pattern.length && (textAt === bytes.length || afterStarAt === at);
 }
 
 const automata = new WeakMap<Uint8Array, Automaton>();
@@ -138,12 +140,12 @@ class Automaton {
       }
       let next = at;
       for (let byte = 0; byte < 256; byte++) {
-        const end = matchOne(pattern, at, byte);
+        const end = matchElement(pattern, at, byte);
         if (end < 0) continue;
         this.#accepts[byte * this.#wordCount + (state >> 5)]! |= bit;
         next = end;
       }
-      // No byte matches a class such as `[]`.
+      // No byte matches a class such as `[]`. End with an unreachable state, so that nothing matches.
       if (next === at) {
         state++;
         break;
@@ -155,23 +157,23 @@ class Automaton {
   }
 
   matches(bytes: Uint8Array, budget: MatchBudget): boolean {
-    const words = this.#wordCount;
+    const wordCount = this.#wordCount;
     const accepts = this.#accepts;
     const starStates = this.#starStates;
-    const states = new Int32Array(words);
+    const states = new Int32Array(wordCount);
     states[0] = 1;
-    const lastWord = this.#finalState >> 5;
-    const lastBit = 1 << (this.#finalState & 31);
+    const finalWord = this.#finalState >> 5;
+    const finalBit = 1 << (this.#finalState & 31);
     // If the pattern ends with a star, the rest of the text does not matter.
-    const finalBit = starStates[lastWord]! & lastBit;
+    const trailingStarBit = starStates[finalWord]! & finalBit;
     // Each byte costs `words + 1` steps. Allow one byte too many, so that running out leaves the budget negative.
-    const end = Math.min(bytes.length, Math.max(0, Math.floor(budget.left / (words + 1))) + 1);
-    let position = 0;
-    while (position < end && (states[lastWord]! & finalBit) === 0) {
-      const byte = bytes[position++]!;
+    const end = Math.min(bytes.length, Math.max(0, Math.floor(budget.left / (wordCount + 1))) + 1);
+    let textAt = 0;
+    while (textAt < end && (states[finalWord]! & trailingStarBit) === 0) {
+      const byte = bytes[textAt++]!;
       let carry = 0;
       let activeStates = 0;
-      for (let word = 0, at = byte * words; word < words; word++, at++) {
+      for (let word = 0, at = byte * wordCount; word < wordCount; word++, at++) {
         const before = states[word]!;
         const moved = before & accepts[at]!;
         states[word] = (moved << 1) | carry | (before & starStates[word]!);
@@ -180,13 +182,13 @@ class Automaton {
       }
       if (activeStates === 0) break;
     }
-    budget.left -= position * (words + 1);
-    return (states[lastWord]! & lastBit) !== 0;
+    budget.left -= textAt * (wordCount + 1);
+    return (states[finalWord]! & finalBit) !== 0;
   }
 }
 
 /** Matches one pattern element against a byte. Returns the position after the element, negated on a mismatch. */
-function matchOne(pattern: Uint8Array, at: number, byte: number): number {
+function matchElement(pattern: Uint8Array, at: number, byte: number): number {
   const char = pattern[at]!;
   if (char === questionMark) return at + 1;
   if (char === openBracket) return matchClass(pattern, at + 1, byte);
@@ -194,7 +196,7 @@ function matchOne(pattern: Uint8Array, at: number, byte: number): number {
   return char === byte ? at + 1 : -at - 1;
 }
 
-/** Like `matchOne`, for a class such as `[a-c]`. `from` is the position after the opening bracket. */
+/** Like `matchElement`, for a class such as `[a-c]`. `from` is the position after the opening bracket. */
 function matchClass(pattern: Uint8Array, from: number, byte: number): number {
   const isNegated = pattern[from] === caret;
   let isInClass = false;

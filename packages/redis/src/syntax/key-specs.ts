@@ -131,6 +131,7 @@ const specsByCommand: ReadonlyMap<string, readonly KeySpec[]> = new Map(
   table.flatMap(([names, ...keySpecs]) => names.split(' ').map((name) => [name, keySpecs] as const)),
 );
 
+/** `not_key` marks shard channels, which Redis Cluster routes like keys. */
 const isKey = ({ flags }: KeySpec): boolean => flags !== 'not_key';
 
 /** Whether a command, or a subcommand such as `object|freq`, has keys. */
@@ -138,7 +139,7 @@ export function hasKeys(name: string): boolean {
   return specsByCommand.get(name)?.some(isKey) ?? false;
 }
 
-function firstAt(first: FirstKey, args: Arguments): number | undefined {
+function firstKeyPosition(first: FirstKey, args: Arguments): number | undefined {
   if (typeof first === 'number') return first;
   if (first === 'unknown') return undefined;
   const [keyword, from] = first;
@@ -148,7 +149,7 @@ function firstAt(first: FirstKey, args: Arguments): number | undefined {
 
 /** Returns the key positions, or undefined if the arguments are invalid. */
 function positionsOf({ first, find }: KeySpec, args: Arguments): readonly number[] | undefined {
-  const start = firstAt(first, args);
+  const start = firstKeyPosition(first, args);
   if (start === undefined) return [];
   if (typeof find === 'string') {
     const step = find === 'pairs' ? 2 : 1;
@@ -157,11 +158,11 @@ function positionsOf({ first, find }: KeySpec, args: Arguments): readonly number
     return Array.from({ length: count }, (_, at) => start + 1 + step * at);
   }
   const { last, step, limit } = find;
-  let end = args.length + last;
-  if (last >= 0) end = start + last;
-  else if (limit > 1) end = start + Math.floor((args.length - start) / limit) + last;
-  if (end >= args.length || end < start) return undefined;
-  return Array.from({ length: Math.floor((end - start) / step) + 1 }, (_, at) => start + at * step);
+  let lastKeyAt = args.length + last;
+  if (last >= 0) lastKeyAt = start + last;
+  else if (limit > 1) lastKeyAt = start + Math.floor((args.length - start) / limit) + last;
+  if (lastKeyAt >= args.length || lastKeyAt < start) return undefined;
+  return Array.from({ length: Math.floor((lastKeyAt - start) / step) + 1 }, (_, at) => start + at * step);
 }
 
 /** Commands whose use of the key depends on the arguments. */
@@ -169,10 +170,11 @@ const variableFlags: Readonly<Record<string, (args: Arguments) => string>> = {
   set: (args) => (args.slice(3).some((arg) => keywordOf(arg) === 'GET') ? updateFlags : overwriteFlags),
   delex: (args) => (args.length > 2 ? deleteFlags : 'RM delete'),
   bitfield: (args) => {
+    // The command is read-only if it consists entirely of complete GET and OVERFLOW operations.
     for (let at = 2; at < args.length; ) {
-      const size = { GET: 3, OVERFLOW: 2 }[keywordOf(args[at])];
-      if (size === undefined || at + size > args.length) return updateFlags;
-      at += size;
+      const argumentCount = { GET: 3, OVERFLOW: 2 }[keywordOf(args[at])];
+      if (argumentCount === undefined || at + argumentCount > args.length) return updateFlags;
+      at += argumentCount;
     }
     return readFlags;
   },
@@ -211,7 +213,7 @@ function specReply(type: string, spec: readonly (readonly [RespReply, RespReply]
   ]);
 }
 
-function beginSearchOf(first: FirstKey): RespReply {
+function beginSearchReply(first: FirstKey): RespReply {
   if (first === 'unknown') return specReply(first, []);
   if (typeof first === 'number') return specReply('index', [['index', first]]);
   const [keyword, from] = first;
@@ -221,7 +223,7 @@ function beginSearchOf(first: FirstKey): RespReply {
   ]);
 }
 
-function findKeysOf({ first, find }: KeySpec): RespReply {
+function findKeysReply({ first, find }: KeySpec): RespReply {
   if (first === 'unknown') return specReply(first, []);
   if (typeof find === 'string')
     return specReply('keynum', [
@@ -244,8 +246,8 @@ export function keySpecsOf(name: string): RespReply {
       (spec) =>
         new RespMap([
           ['flags', flagSet(spec.flags)],
-          ['begin_search', beginSearchOf(spec.first)],
-          ['find_keys', findKeysOf(spec)],
+          ['begin_search', beginSearchReply(spec.first)],
+          ['find_keys', findKeysReply(spec)],
         ]),
     ),
   );

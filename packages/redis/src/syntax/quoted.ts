@@ -14,13 +14,13 @@ const escapes: Readonly<Record<string, string>> = {
 };
 
 /** For each byte, its text of up to four characters as a little-endian number, and the length of that text. */
-const texts = new Uint32Array(256);
-const lengths = new Uint8Array(256);
+const escapedTexts = new Uint32Array(256);
+const escapedLengths = new Uint8Array(256);
 for (let byte = 0; byte < 256; byte++) {
   const plain = String.fromCharCode(byte);
   const text = escapes[plain] ?? (byte >= 0x20 && byte < 0x7f ? plain : `\\x${byte.toString(16).padStart(2, '0')}`);
-  texts[byte] = Buffer.from(text.padEnd(4)).readUInt32LE();
-  lengths[byte] = text.length;
+  escapedTexts[byte] = Buffer.from(text.padEnd(4)).readUInt32LE();
+  escapedLengths[byte] = text.length;
 }
 
 export function quote(argument: Uint8Array): string {
@@ -47,7 +47,7 @@ export function formatQuotedLine(head: string, args: readonly Uint8Array[]): Buf
 
 function quotedLength(bytes: Uint8Array): number {
   let length = 2;
-  for (let i = 0; i < bytes.length; i++) length += lengths[bytes[i]!]!;
+  for (let i = 0; i < bytes.length; i++) length += escapedLengths[bytes[i]!]!;
   return length;
 }
 
@@ -57,8 +57,8 @@ function quotedLength(bytes: Uint8Array): number {
  */
 function putEscaped(bytes: Uint8Array, view: DataView, at: number): number {
   for (let i = 0; i < bytes.length; i++) {
-    view.setUint32(at, texts[bytes[i]!]!, true);
-    at += lengths[bytes[i]!]!;
+    view.setUint32(at, escapedTexts[bytes[i]!]!, true);
+    at += escapedLengths[bytes[i]!]!;
   }
   return at;
 }

@@ -6,6 +6,7 @@ import { checkPattern, limitedMatcher } from './glob.js';
 
 /** Maximum COUNT for one page of SCAN and related commands. */
 const maxPageSize = 10_000;
+const defaultPageSize = 10;
 
 export interface ScanOptions {
   /** Tests the pattern, if there is one. Throws a `RespError` if the page takes too long. */
@@ -25,10 +26,13 @@ export function parseCursor(argument: Uint8Array): number {
   return Math.min(Number(digits), Number.MAX_SAFE_INTEGER);
 }
 
-/** Parses the options of SCAN, HSCAN, SSCAN or ZSCAN, starting at index `from`. */
+/**
+ * Parses the options of SCAN, HSCAN, SSCAN or ZSCAN, starting at index `from`. `extraOption` is the option that the
+ * command accepts in addition to MATCH and COUNT.
+ */
 export function parseScanOptions(args: Arguments, from: number, extraOption?: 'TYPE' | 'NOVALUES'): ScanOptions {
   let pattern: Uint8Array | undefined;
-  let count = 10;
+  let count = defaultPageSize;
   let type: string | undefined;
   let omitsValues = false;
   for (let at = from; at < args.length; at++) {
@@ -44,11 +48,10 @@ export function parseScanOptions(args: Arguments, from: number, extraOption?: 'T
       checkPattern(value);
       pattern = value;
     } else if (option === 'TYPE' && extraOption === option) type = textOf(value).toLowerCase();
-    else if (option !== 'COUNT') throw syntaxError();
-    else {
+    else if (option === 'COUNT') {
       count = Number(requireInteger(value));
       if (count < 1) throw syntaxError();
-    }
+    } else throw syntaxError();
   }
   const isMatch = pattern && limitedMatcher(pattern, 'use a smaller COUNT or a shorter pattern');
   return { isMatch, count: Math.min(count, maxPageSize), type, omitsValues };

@@ -20,8 +20,8 @@ export interface SetOptions {
 }
 
 /** Evaluates IFEQ or IFNE. A missing value is unequal to everything. */
-export function matchesComparison({ value, isEqual }: Comparison, old: Uint8Array | undefined): boolean {
-  return (old !== undefined && equalBytes(old, value)) === isEqual;
+export function matchesComparison({ value, isEqual }: Comparison, currentValue: Uint8Array | undefined): boolean {
+  return (currentValue !== undefined && equalBytes(currentValue, value)) === isEqual;
 }
 
 /** Parses SET options, starting at `from`. If an option is repeated, the last one wins. Throws a `RespError`. */
@@ -31,20 +31,20 @@ export function parseSetOptions(command: 'set' | 'msetex', args: Arguments, from
   let time: Uint8Array | undefined;
   let comparison: Comparison | undefined;
   let wantsOld = false;
-  const isSet = command === 'set';
+  const isSetCommand = command === 'set';
   for (let at = from; at < args.length; at++) {
     const option = keywordOf(args[at]);
     const hasValue = at + 1 < args.length;
-    const isComparison = isSet && hasValue && (option === 'IFEQ' || option === 'IFNE');
-    if (isSet && option === 'GET') wantsOld = true;
-    else if (
-      (option === 'NX' || option === 'XX' || isComparison) &&
-      (conditionOption === '' || conditionOption === option)
-    ) {
+    const isComparison = isSetCommand && hasValue && (option === 'IFEQ' || option === 'IFNE');
+    // An option may be repeated, but not combined with another of its kind.
+    const allowsCondition = conditionOption === '' || conditionOption === option;
+    const allowsExpiry = expiryOption === '' || expiryOption === option;
+    if (isSetCommand && option === 'GET') wantsOld = true;
+    else if ((option === 'NX' || option === 'XX' || isComparison) && allowsCondition) {
       conditionOption = option;
       if (isComparison) comparison = { value: args[++at]!, isEqual: option === 'IFEQ' };
-    } else if (option === 'KEEPTTL' && (expiryOption === '' || expiryOption === option)) expiryOption = option;
-    else if (isExpiryWord(option) && (expiryOption === '' || expiryOption === option) && hasValue) {
+    } else if (option === 'KEEPTTL' && allowsExpiry) expiryOption = option;
+    else if (isExpiryWord(option) && allowsExpiry && hasValue) {
       expiryOption = option;
       time = args[++at];
     } else throw syntaxError();

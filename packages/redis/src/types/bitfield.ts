@@ -13,6 +13,7 @@ interface Operation {
   readonly bits: number;
   /** The offset of the first bit. */
   readonly offset: number;
+  /** The value for SET, or the increment for INCRBY. */
   readonly amount: bigint;
   readonly overflow: Overflow;
 }
@@ -26,6 +27,9 @@ interface Span {
 /** Changed fields further apart than this are written separately, to avoid logging the bytes between them. */
 const maxGapBytes = 1_024;
 
+const hashSign = 0x23;
+
+/** Parses a field type: `i` (signed) or `u` (unsigned), followed by the width in bits. */
 function parseType(argument: Uint8Array): Pick<Operation, 'isSigned' | 'bits'> {
   const [, sign, digits] = /^([iu])([1-9]\d?)$/.exec(textOf(argument)) ?? [];
   const bits = Number(digits);
@@ -38,7 +42,7 @@ function parseType(argument: Uint8Array): Pick<Operation, 'isSigned' | 'bits'> {
 
 /** Parses a bit offset. With a `#` prefix it counts fields, so `#3` means `3 * bits`. */
 function parseOffset(argument: Uint8Array, bits: number, maxValueBytes: number): number {
-  if (argument[0] !== 0x23) return parseBitOffset(argument, maxValueBytes);
+  if (argument[0] !== hashSign) return parseBitOffset(argument, maxValueBytes);
   const offset = parseBitOffset(argument.subarray(1), maxValueBytes) * bits;
   // Parse the product again, so that it gets the same range check and error.
   return parseBitOffset(Buffer.from(String(offset)), maxValueBytes);
@@ -57,13 +61,15 @@ function parseOperations(args: Arguments, maxValueBytes: number): readonly Opera
       at += 2;
       continue;
     }
-    const length = name === 'GET' ? 3 : 4;
-    if ((name !== 'GET' && name !== 'SET' && name !== 'INCRBY') || at + length > args.length) throw syntaxError();
+    const argumentCount = name === 'GET' ? 3 : 4;
+    if ((name !== 'GET' && name !== 'SET' && name !== 'INCRBY') || at + argumentCount > args.length)
+      throw syntaxError();
     const type = parseType(args[at + 1]!);
+    // A read does not grow the value, so its offset may exceed the configured size limit.
     const offset = parseOffset(args[at + 2]!, type.bits, name === 'GET' ? longestValueBytes : maxValueBytes);
     const amount = name === 'GET' ? 0n : requireInteger(args[at + 3]);
     operations.push({ name, ...type, offset, amount, overflow });
-    at += length;
+    at += argumentCount;
   }
   return operations;
 }
@@ -142,6 +148,7 @@ export function bitfield(args: Arguments, entries: Entries): RespReply {
     const { amount, isSigned, name } = operation;
     let rawResult = amount;
     if (name === 'INCRBY') rawResult = oldValue + amount;
+    // As in Redis, SET casts a negative value to an unsigned 64-bit integer, so SAT clamps it to the maximum.
     else if (!isSigned) rawResult = BigInt.asUintN(64, amount);
     const newValue = applyOverflow(rawResult, operation);
     if (newValue === undefined) return undefined;

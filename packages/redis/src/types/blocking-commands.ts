@@ -26,6 +26,11 @@ import { parsePopArguments } from '../syntax/pop-arguments.js';
 import { moveCommand, movedElement, parseSide } from './lists.js';
 
 const { list, sortedSet } = CollectionType;
+/** The positions of a list's two ends. */
+const leftEnd = 0;
+const rightEnd = -1;
+/** The null bulk string, as opposed to `nullArray`. */
+const nullReply = undefined;
 /** Longer timeouts are errors, as in Redis. */
 const maxTimeoutMs = Number(2n ** 63n - 1n);
 /** The longest delay that a timer supports: about 24 days. */
@@ -50,7 +55,7 @@ type PopPlanner = (keys: readonly Uint8Array[]) => Omit<WaitPlan, 'timeoutMs'>;
  * Plans a pop from one end of a list or sorted set. `toReply` receives at least one item. So that the pop can be
  * undone, its result must be the key followed by the elements, or by each member and its score.
  */
-function planPop(
+function createPopPlanner(
   type: typeof list | typeof sortedSet,
   { maxCount, isReverse }: { readonly maxCount: number; readonly isReverse: boolean },
   toReply: (key: Uint8Array, items: readonly Item[]) => RespReply,
@@ -66,15 +71,18 @@ function planPop(
     keys,
     serve,
     toRestoringWrite: (reply) => {
-      const [name, ...parts] = (reply as readonly unknown[]).flat(2) as [Uint8Array, ...(Uint8Array | RespDouble)[]];
-      const key = keys.find((candidate) => Buffer.compare(keyWithoutDatabase(candidate), name) === 0)!;
-      return undoPop(key, type, parts, isReverse);
+      const [poppedKey, ...parts] = (reply as readonly unknown[]).flat(2) as [
+        Uint8Array,
+        ...(Uint8Array | RespDouble)[],
+      ];
+      const key = keys.find((candidate) => Buffer.compare(keyWithoutDatabase(candidate), poppedKey) === 0)!;
+      return buildRestoringWrite(key, type, parts, isReverse);
     },
   });
 }
 
 /** Builds the write that puts popped items back. `parts` holds elements, or alternating members and scores. */
-function undoPop(
+function buildRestoringWrite(
   key: Uint8Array,
   type: typeof list | typeof sortedSet,
   parts: readonly (Uint8Array | RespDouble)[],
@@ -86,10 +94,10 @@ function undoPop(
   if (type === sortedSet) return collectionUpdate(key, type, 'zadd', putOperation(elements.map(toItem)));
   const operation = {
     type: ItemsOperationType.insert,
-    at: isReverse ? -1 : 0,
+    at: isReverse ? rightEnd : leftEnd,
+    // Restore the original order: the element that was popped first becomes the outermost again.
     elements: isReverse ? elements.reverse() : elements,
   } as const;
-  // Restore the original order: the element that was popped first becomes the outermost again.
   return collectionUpdate(key, type, isReverse ? 'rpush' : 'lpush', operation);
 }
 
@@ -124,7 +132,7 @@ function definePop(
   { isReverse }: { isReverse: boolean },
 ): Definition {
   const isList = type === list;
-  const planner = planPop(type, { maxCount: 1, isReverse }, (key, [popped]) =>
+  const planner = createPopPlanner(type, { maxCount: 1, isReverse }, (key, [popped]) =>
     isList ? [key, popped!.value] : [key, popped!.member, new RespDouble(popped!.score)],
   );
   const flags = `write noscript blocking${isList ? '' : ' fast'}`;
@@ -150,7 +158,7 @@ function defineMultiPop(
   const syntax = `numkeys key ... (${Object.keys(sides).join(' | ')}) [COUNT count]`;
   const parsePlan = (args: Arguments, numKeysAt: number, timeoutMs = 0): WaitPlan => {
     const request = parsePopArguments(args, numKeysAt, sides);
-    const planner = planPop(type, request, (key, items) => [
+    const planner = createPopPlanner(type, request, (key, items) => [
       key,
       items.map((popped) => (isList ? popped.value : [popped.member, new RespDouble(popped.score)])),
     ]);
@@ -174,10 +182,7 @@ function defineMultiPop(
   ];
 }
 
-/**
- * Builds the wait plan for BLMOVE or BRPOPLPUSH. `sides` gives the source and destination ends: 0 is left, and -1 is
- * right.
- */
+/** Builds the wait plan for BLMOVE or BRPOPLPUSH. `sides` gives the source and destination ends. */
 function planMove(
   [, from, to]: Arguments,
   sides: Parameters<typeof moveCommand>[2],
@@ -214,7 +219,7 @@ export const blockingCommands: readonly RespCommand[] = define('list', [
       flags: 'write denyoom noscript blocking',
       summary: 'Like LMOVE, but blocks until an element is available.',
     },
-    undefined,
+    nullReply,
     (args) => planMove(args, [parseSide(args[3]), parseSide(args[4])], args[5]),
   ),
   defineBlocking(
@@ -223,7 +228,7 @@ export const blockingCommands: readonly RespCommand[] = define('list', [
       flags: 'write denyoom noscript blocking',
       summary: 'Like RPOPLPUSH, but blocks until an element is available.',
     },
-    undefined,
-    (args) => planMove(args, [-1, 0], args[3]),
+    nullReply,
+    (args) => planMove(args, [rightEnd, leftEnd], args[3]),
   ),
 ]);

@@ -20,6 +20,7 @@ function deleteIf(entries: Entries, key: Uint8Array, shouldDelete: boolean): Res
   return Number(shouldDelete);
 }
 
+/** Implements DELEX. The condition is validated only if the key exists. */
 function compareAndDelete(args: Arguments, entries: Entries): RespReply {
   const [, key, option, value] = args;
   if (args.length !== 2 && args.length !== 4) throw wrongArity('delex');
@@ -50,8 +51,13 @@ function fitsOneLogCommand(args: Arguments): boolean {
 /** Runs MSETEX key by key, when `fitsOneLogCommand` is false. */
 function setEach(args: Arguments, entries: Entries): RespReply {
   const { pairs, expiry, condition } = parseMsetex(args, entries.nowMs);
-  for (let at = 1; condition && at < pairs.length; at += 2)
-    if ((entries.find(pairs[at]!) === undefined) !== (condition === ifAbsent)) return 0;
+  if (condition) {
+    const mustExist = condition !== ifAbsent;
+    for (let at = 1; at < pairs.length; at += 2) {
+      const exists = entries.find(pairs[at]!) !== undefined;
+      if (exists !== mustExist) return 0;
+    }
+  }
   for (let at = 1; at < pairs.length; at += 2) overwriteWithString(entries, pairs[at]!, pairs[at + 1]!, expiry);
   return 1;
 }

@@ -9,7 +9,7 @@ import {
   type RespReply,
 } from '@dcache/protocol/commands';
 import { describeKey, maxSwappedEntries } from '@dcache/state';
-import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
+import type { Arguments, Entries, RespClient, RespCommand, RespServer } from '../command/command.js';
 import { define } from '../command/define.js';
 import { ifValid, keywordOf, requireInteger, syntaxError, throwIfRejected } from '../syntax/arguments.js';
 import { copyEntry, moveEntry } from './keys.js';
@@ -43,6 +43,9 @@ export function notifyMonitors(
   server.monitors.report(command, args, client, selected ?? database);
 }
 
+/**
+ * Parses SELECT's index. `engine` is an external Redis or Valkey that stores the data, and may have fewer databases.
+ */
 function parseSelect([, index]: Arguments, { engine }: Pick<RespServer, 'engine'>): number {
   const database = parseDatabase(index);
   if (engine && database >= engine.databases) throw outOfRange();
@@ -60,7 +63,7 @@ function checkFlushMode(args: Arguments): void {
   if (args.length > 2 || (args.length === 2 && !['SYNC', 'ASYNC'].includes(keywordOf(args[1])))) throw syntaxError();
 }
 
-function copy(args: Arguments, entries: Parameters<typeof copyEntry>[0], database: number): RespReply {
+function copy(args: Arguments, entries: Entries, database: number): RespReply {
   let replacesTarget = false;
   let targetDatabase = database;
   for (let at = 3; at < args.length; at++) {
@@ -69,11 +72,11 @@ function copy(args: Arguments, entries: Parameters<typeof copyEntry>[0], databas
     else if (option !== 'DB' || at + 1 >= args.length) throw syntaxError();
     else targetDatabase = parseDatabase(args[++at]);
   }
-  const from = args[1]!;
+  const source = args[1]!;
   const target = keyIn(targetDatabase, keyWithoutDatabase(args[2]!));
-  if (Buffer.compare(from, target) === 0) throw new RespError('ERR source and destination objects are the same');
-  if (!entries.find(from) || (!replacesTarget && entries.find(target))) return 0;
-  copyEntry(entries, from, target);
+  if (Buffer.compare(source, target) === 0) throw new RespError('ERR source and destination objects are the same');
+  if (!entries.find(source) || (!replacesTarget && entries.find(target))) return 0;
+  copyEntry(entries, source, target);
   return 1;
 }
 
@@ -146,12 +149,12 @@ export const databaseCommands: readonly RespCommand[] = define('server', [
     flags: 'write fast',
     summary: 'Moves a key to another database.',
     group: 'generic',
-    change: ([, from, index], entries, database) => {
+    change: ([, source, index], entries, database) => {
       const targetDatabase = parseDatabase(index);
       if (targetDatabase === database) throw new RespError('ERR source and destination objects are the same');
-      const target = keyIn(targetDatabase, keyWithoutDatabase(from!));
-      if (!entries.find(from!) || entries.find(target)) return 0;
-      moveEntry(entries, from!, target);
+      const target = keyIn(targetDatabase, keyWithoutDatabase(source!));
+      if (!entries.find(source!) || entries.find(target)) return 0;
+      moveEntry(entries, source!, target);
       return 1;
     },
   },

@@ -56,7 +56,7 @@ export function newSearch(): Search {
   };
 }
 
-/** Parses `radius unit`, starting at index `at`. Throws a `RespError`. */
+/** Parses `radius unit` into `search`, starting at index `at`. Throws a `RespError`. */
 export function readRadius(search: Search, args: Arguments, at: number): void {
   const radius = parseScore(args[at], 'ERR need numeric radius');
   if (radius < 0) throw new RespError('ERR radius cannot be negative');
@@ -84,19 +84,19 @@ interface OptionRules {
 }
 
 /**
- * Parses the options of any search command into `search`. Throws a `RespError`. `first` is the index of the first
- * option.
+ * Parses the options of any search command into `search`. FROMMEMBER is looked up in `collection`. Throws a
+ * `RespError`.
  */
 export function readOptions(
   search: Search,
   args: Arguments,
-  first: number,
+  firstOptionAt: number,
   collection: Collection | undefined,
   { isSearch = false, canStore = false, isStoring = false }: OptionRules,
 ): void {
   /** The options seen so far. An option may be repeated, but not combined with its alternative. */
   const seen = new Set<string>();
-  for (let at = first; at < args.length; at++) {
+  for (let at = firstOptionAt; at < args.length; at++) {
     const option = keywordOf(args[at]);
     seen.add(option);
     const remaining = args.length - at - 1;
@@ -127,15 +127,19 @@ export function readOptions(
       at += 3;
     } else throw syntaxError();
   }
-  const name = textOf(args[0]!);
+  checkOptions(search, textOf(args[0]!), { isSearch, isStoring });
+}
+
+/** Throws a `RespError` if options conflict, or a required option is missing. */
+function checkOptions(search: Search, commandName: string, { isSearch, isStoring }: OptionRules): void {
   if (search.replyOptions.size > 0 && (isStoring || search.target))
     throw new RespError(
       `ERR ${isStoring ? 'GEOSEARCHSTORE' : 'STORE option in GEORADIUS'} is not compatible with WITHDIST, WITHHASH and WITHCOORD options`,
     );
   if (isSearch && !search.center)
-    throw new RespError(`ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for ${name}`);
+    throw new RespError(`ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for ${commandName}`);
   if (isSearch && search.radius === undefined && !search.box)
-    throw new RespError(`ERR exactly one of BYRADIUS and BYBOX can be specified for ${name}`);
+    throw new RespError(`ERR exactly one of BYRADIUS and BYBOX can be specified for ${commandName}`);
   if (search.isAny && search.count === 0) throw new RespError('ERR the ANY argument requires COUNT argument');
 }
 
@@ -169,9 +173,10 @@ function candidateRanges(
   if (!collection) return [];
   // Half the width plus half the height bounds the distance from a box's center to any point in it.
   const meters = box ? (box[0] + box[1]) / 2 : radius!;
+  const includesEqual = false;
   return rangesAround(center!, meters).map(([from, to]) => [
-    collection.countBelow(from, false),
-    collection.countBelow(to, false),
+    collection.countBelow(from, includesEqual),
+    collection.countBelow(to, includesEqual),
   ]);
 }
 
@@ -187,16 +192,17 @@ export function* findMatches(
 ): Generator<undefined, readonly GeoMatch[]> {
   const { count, isAny } = search;
   const found: GeoMatch[] = [];
-  const isFull = (): boolean => isAny && found.length === count;
+  const hasEnoughMatches = (): boolean => isAny && found.length === count;
   for (const [from, end] of candidateRanges(collection, search))
-    for (let at = from; at < end && !isFull(); at += itemsPerStep) {
+    for (let at = from; at < end && !hasEnoughMatches(); at += itemsPerStep) {
       for (const { member, score } of collection!.range(at, Math.min(itemsPerStep, end - at))) {
         const location = decodeGeohash(score);
         const distance = distanceIn(search, location);
-        if (distance !== undefined && !isFull()) found.push({ member, hash: score, location, distance });
+        if (distance !== undefined && !hasEnoughMatches()) found.push({ member, hash: score, location, distance });
       }
       yield;
     }
+  // COUNT without ANY returns the nearest matches, so it implies ascending order.
   const order = search.order ?? (count > 0 && !isAny ? 'ASC' : undefined);
   if (order) found.sort((a, b) => (order === 'ASC' ? 1 : -1) * (a.distance - b.distance));
   return count > 0 ? found.slice(0, count) : found;

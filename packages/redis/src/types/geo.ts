@@ -28,10 +28,10 @@ import { type Coordinates, decodeGeohash, distanceOf, encodeGeohash, formatGeoha
 
 const { sortedSet } = CollectionType;
 
-const unit = '(M | KM | FT | MI)';
-const searchOptions = '[WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] [ASC | DESC]';
-const storeOptions = '[STORE key | STOREDIST key]';
-const areaSyntax = `(FROMMEMBER member | FROMLONLAT longitude latitude) (BYRADIUS radius ${unit} | BYBOX width height ${unit})`;
+const unitSyntax = '(M | KM | FT | MI)';
+const optionsSyntax = '[WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] [ASC | DESC]';
+const storeSyntax = '[STORE key | STOREDIST key]';
+const areaSyntax = `(FROMMEMBER member | FROMLONLAT longitude latitude) (BYRADIUS radius ${unitSyntax} | BYBOX width height ${unitSyntax})`;
 
 const rulesByOption: Readonly<Record<string, number>> = {
   NX: PutRule.absent,
@@ -45,9 +45,10 @@ function parseGeoadd(args: Arguments): ReturnType<typeof putOperation> {
   for (; at < args.length && Object.hasOwn(rulesByOption, keywordOf(args[at])); at++)
     ruleBits |= rulesByOption[keywordOf(args[at])]!;
   const conflictingRules = PutRule.absent | PutRule.present;
-  if ((args.length - at) % 3 !== 0 || at === args.length || (ruleBits & conflictingRules) === conflictingRules)
-    throw syntaxError();
-  const items = Array.from({ length: (args.length - at) / 3 }, (_, i) => {
+  const hasConflict = (ruleBits & conflictingRules) === conflictingRules;
+  const locationCount = (args.length - at) / 3;
+  if (locationCount === 0 || !Number.isInteger(locationCount) || hasConflict) throw syntaxError();
+  const items = Array.from({ length: locationCount }, (_, i) => {
     const [longitude, latitude, member] = args.slice(at + 3 * i, at + 3 * i + 3);
     return item(member!, undefined, encodeGeohash(parseCoordinates(longitude!, latitude!)));
   });
@@ -90,25 +91,25 @@ const radiusAfterMember = 3;
 
 type SearchRequest = readonly [collection: Collection | undefined, search: Search];
 
-/** Parses GEORADIUS or GEORADIUSBYMEMBER. `at` is the index of the radius argument. */
+/** Parses GEORADIUS or GEORADIUSBYMEMBER. `radiusAt` is the index of the radius argument. */
 function parseRadiusSearch(
   args: Arguments,
   entries: Pick<Entries, 'find'>,
-  at: number,
+  radiusAt: number,
   rules: { readonly canStore: boolean },
 ): SearchRequest {
   const collection = findCollection(entries, args[1]!, sortedSet);
   const search = newSearch();
-  search.center =
-    at === radiusAfterCoordinates ? parseCoordinates(args[2]!, args[3]!) : coordinatesOfMember(collection, args[2]!);
+  const hasCoordinates = radiusAt === radiusAfterCoordinates;
+  search.center = hasCoordinates ? parseCoordinates(args[2]!, args[3]!) : coordinatesOfMember(collection, args[2]!);
   // As in Redis, GEORADIUSBYMEMBER does not validate the radius if the key is missing.
-  if (collection || at === radiusAfterCoordinates) readRadius(search, args, at);
-  readOptions(search, args, at + 2, collection, rules);
+  if (collection || hasCoordinates) readRadius(search, args, radiusAt);
+  readOptions(search, args, radiusAt + 2, collection, rules);
   return [collection, search];
 }
 
-/** A search that stores nothing. If the area has many locations, it runs in steps. */
-function readOnlySearch(
+/** Builds the handlers for a search that stores nothing. If the area has many locations, it runs in steps. */
+function createSearchHandlers(
   parseRequest: (args: Arguments, entries: Pick<Entries, 'find'>) => SearchRequest,
 ): ReadHandlers {
   return {
@@ -132,34 +133,39 @@ function readOnlySearch(
 /** Returns the positions of GEORADIUS's source key and its STORE key, if any. */
 function keyPositions(args: Arguments): readonly number[] {
   const positions = [1];
-  for (let at = 5; at + 1 < args.length; at++) if (/^STORE(DIST)?$/.test(keywordOf(args[at]))) positions[1] = ++at;
+  // Options start after the radius and unit at the earliest. If STORE is repeated, the last one wins.
+  for (let at = radiusAfterMember + 2; at + 1 < args.length; at++) {
+    const option = keywordOf(args[at]);
+    if (option === 'STORE' || option === 'STOREDIST') positions[1] = ++at;
+  }
   return positions;
 }
 
-/** Defines a radius search and its read-only variant. `at` is the index of the radius argument. */
-function defineSearch(name: string, syntax: string, summary: string, at: number): readonly Definition[] {
+/** Defines a radius search and its read-only variant. `radiusAt` is the index of the radius argument. */
+function defineRadiusSearch(name: string, syntax: string, summary: string, radiusAt: number): readonly Definition[] {
   return [
     {
-      syntax: `${name} ${syntax} ${searchOptions} ${storeOptions}`,
+      syntax: `${name} ${syntax} ${optionsSyntax} ${storeSyntax}`,
       flags: 'write denyoom movablekeys',
       summary,
       keysAt: keyPositions,
       change: (args, entries) => {
-        const [collection, search] = parseRadiusSearch(args, entries, at, { canStore: true });
+        const [collection, search] = parseRadiusSearch(args, entries, radiusAt, { canStore: true });
         const found = finish(findMatches(collection, search));
         return search.target
           ? storeMatches(entries, search.target, found, search, 'georadiusstore')
           : searchReply(found, search);
       },
+      // Without a STORE key, the command runs as a read.
       asRead: (args) =>
         keyPositions(args).length === 1
-          ? readOnlySearch((...input) => parseRadiusSearch(...input, at, { canStore: true }))
+          ? createSearchHandlers((...input) => parseRadiusSearch(...input, radiusAt, { canStore: true }))
           : undefined,
     },
     {
-      syntax: `${name}_ro ${syntax} ${searchOptions}`,
+      syntax: `${name}_ro ${syntax} ${optionsSyntax}`,
       summary,
-      ...readOnlySearch((...input) => parseRadiusSearch(...input, at, { canStore: false })),
+      ...createSearchHandlers((...input) => parseRadiusSearch(...input, radiusAt, { canStore: false })),
     },
   ];
 }
@@ -204,22 +210,22 @@ export const geoCommands: readonly RespCommand[] = define('geo', [
   defineLookup('geopos', 'Returns the coordinates of locations.', (location) =>
     location ? coordinatesReply(location) : nullArray,
   ),
-  ...defineSearch(
+  ...defineRadiusSearch(
     'georadius',
-    `key longitude latitude radius ${unit}`,
+    `key longitude latitude radius ${unitSyntax}`,
     'Returns the locations within a radius of a point.',
     radiusAfterCoordinates,
   ),
-  ...defineSearch(
+  ...defineRadiusSearch(
     'georadiusbymember',
-    `key member radius ${unit}`,
+    `key member radius ${unitSyntax}`,
     'Returns the locations within a radius of a member.',
     radiusAfterMember,
   ),
   {
-    syntax: `geosearch key ${areaSyntax} ${searchOptions}`,
+    syntax: `geosearch key ${areaSyntax} ${optionsSyntax}`,
     summary: 'Returns the locations in an area.',
-    ...readOnlySearch((args, entries) => {
+    ...createSearchHandlers((args, entries) => {
       const collection = findCollection(entries, args[1]!, sortedSet);
       const search = newSearch();
       readOptions(search, args, 2, collection, { isSearch: true });

@@ -62,12 +62,12 @@ export function encodeGeohash({ longitude, latitude }: Coordinates, max: number 
 export function decodeGeohash(score: number): Coordinates {
   const [x, y] =
     score >= 0 && score < cellsPerAxis * cellsPerAxis ? deinterleave(Math.floor(score)) : deinterleaveOutOfRange(score);
-  const middle = (part: number, max: number): number => {
-    const from = -max + (part / cellsPerAxis) * 2 * max;
-    const to = -max + ((part + 1) / cellsPerAxis) * 2 * max;
+  const cellCenter = (cell: number, max: number): number => {
+    const from = -max + (cell / cellsPerAxis) * 2 * max;
+    const to = -max + ((cell + 1) / cellsPerAxis) * 2 * max;
     return Math.max(-max, Math.min((from + to) / 2, max));
   };
-  return { longitude: middle(x, 180), latitude: middle(y, maxLatitude) };
+  return { longitude: cellCenter(x, 180), latitude: cellCenter(y, maxLatitude) };
 }
 
 /** Returns the standard 11-character geohash string. The last character is always 0. */
@@ -80,42 +80,48 @@ export function formatGeohash({ longitude, latitude }: Coordinates): string {
   return `${text}0`;
 }
 
-const radian = Math.PI / 180;
-const radians = (degrees: number): number => degrees * radian;
+const radiansPerDegree = Math.PI / 180;
+const radians = (degrees: number): number => degrees * radiansPerDegree;
 
 /** The distance in meters on a sphere: https://en.wikipedia.org/wiki/Haversine_formula */
 export function distanceOf(a: Coordinates, b: Coordinates): number {
   const from = radians(a.latitude);
   const to = radians(b.latitude);
-  const v = Math.sin((radians(b.longitude) - radians(a.longitude)) / 2);
-  if (v === 0) return earthRadiusMeters * Math.abs(to - from);
-  const u = Math.sin((to - from) / 2);
-  return 2 * earthRadiusMeters * Math.asin(Math.sqrt(u * u + Math.cos(from) * Math.cos(to) * v * v));
+  const longitudeSine = Math.sin((radians(b.longitude) - radians(a.longitude)) / 2);
+  if (longitudeSine === 0) return earthRadiusMeters * Math.abs(to - from);
+  const latitudeSine = Math.sin((to - from) / 2);
+  return (
+    2 *
+    earthRadiusMeters *
+    Math.asin(Math.sqrt(latitudeSine * latitudeSine + Math.cos(from) * Math.cos(to) * longitudeSine * longitudeSine))
+  );
 }
 
-/** A square whose sides are 2^-depth of the whole map. */
+/** A square whose sides are 2^-depth of the whole map. `x` and `y` count such squares from the southwest corner. */
 interface Square {
   readonly x: number;
   readonly y: number;
   readonly depth: number;
 }
 
-/** Returns ascending score ranges that cover every point within `meters` of a location. */
+/** Returns ascending score ranges that cover every point within `meters` of a location. Ends are exclusive. */
 export function rangesAround(
   { longitude, latitude }: Coordinates,
   meters: number,
 ): readonly (readonly [number, number])[] {
   const angle = Math.min(meters / earthRadiusMeters, Math.PI);
-  // `height` and `width` are how far the circle extends from its center, in degrees of latitude and longitude.
-  const height = (angle * 180) / Math.PI;
-  const isAtPole = Math.abs(latitude) + height >= 90;
-  const width = isAtPole ? 180 : (Math.asin(Math.sin(angle) / Math.cos(radians(latitude))) * 180) / Math.PI;
+  // `latitudeRadius` and `longitudeRadius` are how far the circle extends from its center, in degrees of latitude and longitude.
+  const latitudeRadius = (angle * 180) / Math.PI;
+  const containsPole = Math.abs(latitude) + latitudeRadius >= 90;
+  const longitudeRadius = containsPole
+    ? 180
+    : (Math.asin(Math.sin(angle) / Math.cos(radians(latitude))) * 180) / Math.PI;
   // Add a margin for rounding errors. If the area crosses the date line, search all longitudes.
-  const spansAllLongitudes = isAtPole || Math.abs(longitude) + width >= 180;
-  const left = spansAllLongitudes ? -180 : longitude - width - marginDegrees;
-  const right = spansAllLongitudes ? 180 : longitude + width + marginDegrees;
-  const bottom = latitude - height - marginDegrees;
-  const top = latitude + height + marginDegrees;
+  const spansAllLongitudes = containsPole || Math.abs(longitude) + longitudeRadius >= 180;
+  const left = spansAllLongitudes ? -180 : longitude - longitudeRadius - marginDegrees;
+  const right = spansAllLongitudes ? 180 : longitude + longitudeRadius + marginDegrees;
+  const bottom = latitude - latitudeRadius - marginDegrees;
+  const top = latitude + latitudeRadius + marginDegrees;
   const isOutside = ({ x, y, depth }: Square): boolean => {
     const size = 2 ** -depth;
     const west = 360 * x * size - 180;
@@ -125,12 +131,12 @@ export function rangesAround(
   // Start with the whole map. Repeatedly split each square in four, and keep those that touch the bounding box.
   let squares: readonly Square[] = [{ x: 0, y: 0, depth: 0 }];
   while (squares[0] !== undefined && squares[0].depth < axisBits) {
-    const next = squares.flatMap(({ x, y, depth }) =>
-      [0, 1, 2, 3].map((at) => ({ x: 2 * x + (at >> 1), y: 2 * y + (at & 1), depth: depth + 1 })),
+    const quadrants = squares.flatMap(({ x, y, depth }) =>
+      [0, 1, 2, 3].map((quadrant) => ({ x: 2 * x + (quadrant >> 1), y: 2 * y + (quadrant & 1), depth: depth + 1 })),
     );
-    const inside = next.filter((square) => !isOutside(square));
-    if (inside.length > maxRanges) break;
-    squares = inside;
+    const overlapping = quadrants.filter((square) => !isOutside(square));
+    if (overlapping.length > maxRanges) break;
+    squares = overlapping;
   }
   return squares.map(({ x, y, depth }) => {
     const scale = 2 ** (axisBits - depth);

@@ -63,9 +63,9 @@ function outcomesOf(reply: Reply | undefined, unchangedCode: number): RespReply 
   });
 }
 
-function defineExpire(name: string, unit: string, time: string, summary: string): Definition {
+function defineExpire(name: string, unit: string, timeSyntax: string, summary: string): Definition {
   return {
-    syntax: `${name} key ${time} [NX | XX | GT | LT] ${fieldListSyntax}`,
+    syntax: `${name} key ${timeSyntax} [NX | XX | GT | LT] ${fieldListSyntax}`,
     flags: 'write fast',
     summary,
     toCommand: (args, { nowMs }) => {
@@ -106,7 +106,9 @@ function valuesOf(reply: Reply | undefined, fields: Arguments): RespReply {
   );
 }
 
-/** Runs HGETEX as a read followed by a write, so that every copy of a value counts against the request's allowance. */
+/**
+ * Runs HGETEX as a read followed by a write, so that every copy of a value counts toward the request's memory limit.
+ */
 function readThenExpire(args: Arguments, entries: Entries): RespReply {
   const key = args[1]!;
   const found = findHash(entries, key);
@@ -118,11 +120,12 @@ function readThenExpire(args: Arguments, entries: Entries): RespReply {
   return values.map((value, at) => (reply.value![at] === FieldOutcome.missing ? undefined : value));
 }
 
+/** PERSIST applies only to fields that have a TTL. */
 const conditionFor = ({ type }: Expiry): ExpireOnly =>
   type === ExpiryType.never ? ExpireOnly.ifSome : ExpireOnly.always;
 
 /** Parses HGETEX's options without regard to the current time. Returns undefined if they are invalid. */
-function tryParseOptions(args: Arguments): FieldOptions | undefined {
+function tryParseHgetex(args: Arguments): FieldOptions | undefined {
   return ifValid(() => parseFieldOptions('hgetex', args, 0));
 }
 
@@ -159,19 +162,21 @@ export const hashFieldCommands: readonly RespCommand[] = define('hash', [
       const { fields, expiry } = parseFieldOptions('hgetex', args, nowMs);
       return expireCommand(args[1]!, fields, expiry!, conditionFor(expiry!), { returnsValues: true });
     },
-    toReply: (reply, args) => valuesOf(reply, tryParseOptions(args)!.fields),
+    toReply: (reply, args) => valuesOf(reply, tryParseHgetex(args)!.fields),
     divide: (args) => {
-      const fields = tryParseOptions(args)?.fields;
-      const from = fields ? args.indexOf(fields[0]!, 3) : 0;
-      return fields && { from, to: from + fields.length, isCounted: true };
+      const fields = tryParseHgetex(args)?.fields;
+      if (!fields) return undefined;
+      // `fields` holds the same objects as `args`, so the first field can be found by identity.
+      const from = args.indexOf(fields[0]!, 3);
+      return { from, to: from + fields.length, isCounted: true };
     },
-    // Repeated fields need `readThenExpire`: the log's reply has each value only once, so that it never exceeds the
-    // hash's size.
     fallbackFor: (args) => {
-      const options = tryParseOptions(args);
-      return options?.expiry && new TextSet(options.fields.map(nameOf)).size === options.fields.length
-        ? undefined
-        : readThenExpire;
+      const options = tryParseHgetex(args);
+      // Without a valid expiry option, there is no write to log.
+      if (!options?.expiry) return readThenExpire;
+      // A logged write returns each value only once, so that its reply never exceeds the hash's size.
+      const hasRepeatedFields = new TextSet(options.fields.map(nameOf)).size !== options.fields.length;
+      return hasRepeatedFields ? readThenExpire : undefined;
     },
   },
   {

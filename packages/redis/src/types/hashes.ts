@@ -1,4 +1,4 @@
-import { CollectionType, item, times, utf8 } from '@dcache/base';
+import { CollectionType, type Item, item, times, utf8 } from '@dcache/base';
 import {
   ok,
   PutRule,
@@ -31,12 +31,12 @@ const findHash = collectionFinder(hash);
 const withValue: Listing['toElements'] = ({ member, value }) => [member, value];
 
 /** Converts the field and value arguments to items. */
-function parsePairs(args: Arguments): ReturnType<typeof item>[] {
+function parsePairs(args: Arguments): Item[] {
   if (args.length % 2 !== 0) throw wrongArity(textOf(args[0]!).toLowerCase());
   return times(args.length / 2 - 1, (at) => item(args[2 * at + 2]!, args[2 * at + 3]!));
 }
 
-function defineSet(name: string, summary: string, toReply: (count: number) => RespReply): Definition {
+function defineSetFields(name: string, summary: string, toReply: (count: number) => RespReply): Definition {
   return {
     syntax: `${name} key (field value) ...`,
     flags: 'write denyoom fast',
@@ -54,11 +54,12 @@ function defineListAll(name: string, summary: string, shape: RespShape, toElemen
 }
 
 function incrementByFloat([, key, field, amount]: Arguments, entries: Entries): RespReply {
-  if (!checkDecimal(amount!, 'ERR value is not a valid float')) throw new RespError('ERR value is NaN or Infinity');
+  const isFiniteAmount = checkDecimal(amount!, 'ERR value is not a valid float');
+  if (!isFiniteAmount) throw new RespError('ERR value is NaN or Infinity');
   const found = findHash(entries, key);
-  const old = found?.find(field!)?.value ?? utf8('0');
-  checkDecimal(old, 'ERR hash value is not a float');
-  const sum = utf8(addDecimals(textOf(old), textOf(amount!)));
+  const oldValue = found?.find(field!)?.value ?? utf8('0');
+  checkDecimal(oldValue, 'ERR hash value is not a float');
+  const sum = utf8(addDecimals(textOf(oldValue), textOf(amount!)));
   // Write the field together with its current expiry time, so that it keeps its TTL.
   const operation = restoring(hash, [item(field!, sum, found?.expiryOf(field!))]);
   throwIfRejected(entries.apply(collectionUpdate(key!, hash, 'hincrbyfloat', operation)));
@@ -73,8 +74,8 @@ export const hashCommands: readonly RespCommand[] = define('hash', [
     toScanElements: withValue,
     pairOption: { keyword: 'WITHVALUES', toPair: withValue },
   }),
-  defineSet('hset', 'Sets fields, and returns how many are new.', (added) => added),
-  defineSet('hmset', 'Sets several fields.', () => ok),
+  defineSetFields('hset', 'Sets fields, and returns how many are new.', (added) => added),
+  defineSetFields('hmset', 'Sets several fields.', () => ok),
   {
     syntax: 'hsetnx key field value',
     flags: 'write denyoom fast',

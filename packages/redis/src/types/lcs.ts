@@ -16,45 +16,55 @@ interface Match {
   readonly b: readonly [number, number];
 }
 
-/**
- * `LCS key1 key2 [LEN] [IDX] [MINMATCHLEN n] [WITHMATCHLEN]`: the longest common subsequence, by dynamic programming.
- */
-export function lcs(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply {
+interface LcsOptions {
+  readonly returnsLength: boolean;
+  readonly returnsIndexes: boolean;
+  readonly withMatchLength: boolean;
+  readonly minMatchLength: number;
+}
+
+function parseOptions(args: Arguments): LcsOptions {
   let returnsLength = false;
   let returnsIndexes = false;
-  let withLength = false;
-  let minLength = 0;
+  let withMatchLength = false;
+  let minMatchLength = 0;
   for (let at = 3; at < args.length; at++) {
     const option = keywordOf(args[at]);
     if (option === 'LEN') returnsLength = true;
     else if (option === 'IDX') returnsIndexes = true;
-    else if (option === 'WITHMATCHLEN') withLength = true;
-    else if (option === 'MINMATCHLEN' && at + 1 < args.length) minLength = Math.max(0, parseCount(args[++at]));
+    else if (option === 'WITHMATCHLEN') withMatchLength = true;
+    else if (option === 'MINMATCHLEN' && at + 1 < args.length) minMatchLength = Math.max(0, parseCount(args[++at]));
     else throw syntaxError();
   }
   if (returnsLength && returnsIndexes)
     throw new RespError('ERR If you want both the length and indexes, please just use IDX.');
-  const found = [find(args[1]!), find(args[2]!)];
-  if (found.some((entry) => entry?.collection))
-    throw new RespError('ERR The specified keys must contain string values');
-  const [a, b] = found.map((entry) => entry?.value ?? new Uint8Array()) as [Uint8Array, Uint8Array];
+  return { returnsLength, returnsIndexes, withMatchLength, minMatchLength };
+}
+
+/** Builds the dynamic programming table, row by row. Throws a `RespError` if it would be too large. */
+function computeLengths(a: Uint8Array, b: Uint8Array): Uint16Array {
   const width = b.length + 1;
-  if ((a.length + 1) * width > maxCells)
+  const cellCount = (a.length + 1) * width;
+  if (cellCount > maxCells)
     throw new RespError('ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len');
-  spend(2 * (a.length + 1) * width);
+  spend(Uint16Array.BYTES_PER_ELEMENT * cellCount);
   // Charge extra for CPU time, because computing a cell costs more than copying its bytes.
-  Allowance.current?.copy(16 * (a.length + 1) * width);
+  Allowance.current?.copy(16 * cellCount);
   // Cell (i, j) is the subsequence length for the first i bytes of `a` and the first j bytes of `b`.
-  const lengths = new Uint16Array((a.length + 1) * width);
+  const lengths = new Uint16Array(cellCount);
   for (let i = 1; i <= a.length; i++)
     for (let j = 1; j <= b.length; j++)
       lengths[i * width + j] =
         a[i - 1] === b[j - 1]
           ? lengths[(i - 1) * width + j - 1]! + 1
           : Math.max(lengths[(i - 1) * width + j]!, lengths[i * width + j - 1]!);
-  const total = lengths[a.length * width + b.length]!;
-  if (returnsLength) return total;
-  // Walk back from the last cell to recover the subsequence, merging adjacent bytes into one match.
+  return lengths;
+}
+
+/** Walks back from the table's last cell to recover the subsequence, merging adjacent bytes into one match. */
+function backtrack(a: Uint8Array, b: Uint8Array, lengths: Uint16Array): { subsequence: Uint8Array; matches: Match[] } {
+  const width = b.length + 1;
+  const total = lengths.at(-1)!;
   const subsequence = new Uint8Array(total);
   const matches: Match[] = [];
   let i = a.length;
@@ -72,10 +82,24 @@ export function lcs(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply
     } else if (lengths[(i - 1) * width + j]! > lengths[i * width + j - 1]!) i--;
     else j--;
   }
+  return { subsequence, matches };
+}
+
+/** Implements `LCS key1 key2 [LEN] [IDX] [MINMATCHLEN n] [WITHMATCHLEN]`: the longest common subsequence. */
+export function lcs(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply {
+  const { returnsLength, returnsIndexes, withMatchLength, minMatchLength } = parseOptions(args);
+  const found = [find(args[1]!), find(args[2]!)];
+  if (found.some((entry) => entry?.collection))
+    throw new RespError('ERR The specified keys must contain string values');
+  const [a, b] = found.map((entry) => entry?.value ?? new Uint8Array()) as [Uint8Array, Uint8Array];
+  const lengths = computeLengths(a, b);
+  const total = lengths.at(-1)!;
+  if (returnsLength) return total;
+  const { subsequence, matches } = backtrack(a, b, lengths);
   if (!returnsIndexes) return subsequence;
   const matchReplies = matches
-    .filter(({ a: [from, to] }) => to - from + 1 >= minLength)
-    .map((match) => [match.a, match.b, ...(withLength ? [match.a[1] - match.a[0] + 1] : [])]);
+    .filter(({ a: [from, to] }) => to - from + 1 >= minMatchLength)
+    .map((match) => [match.a, match.b, ...(withMatchLength ? [match.a[1] - match.a[0] + 1] : [])]);
   return new RespMap([
     ['matches', matchReplies],
     ['len', total],

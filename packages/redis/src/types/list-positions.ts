@@ -35,8 +35,8 @@ function findPositions(
   return positions;
 }
 
-/** `LPOS key element [RANK rank] [COUNT num-matches] [MAXLEN len]` */
-export function lpos(args: Arguments, find: () => Collection | undefined): RespReply {
+/** Parses LPOS's options. `maxCount` is undefined without COUNT. Throws a `RespError`. */
+function parseOptions(args: Arguments): { rank: number; maxCount: number | undefined; maxComparisons: number } {
   let rank = 1;
   let maxCount: number | undefined;
   let maxComparisons = 0;
@@ -52,11 +52,18 @@ export function lpos(args: Arguments, find: () => Collection | undefined): RespR
         );
       continue;
     }
+    // As in Redis, a value that is not an integer gets the same error as a negative value.
     const number = Number(parseInteger(value) ?? -1n);
     if (number < 0) throw new RespError(`ERR ${option} can't be negative`);
     if (option === 'COUNT') maxCount = number;
     else maxComparisons = number;
   }
+  return { rank, maxCount, maxComparisons };
+}
+
+/** Implements `LPOS key element [RANK rank] [COUNT num-matches] [MAXLEN len]`. */
+export function lpos(args: Arguments, find: () => Collection | undefined): RespReply {
+  const { rank, maxCount, maxComparisons } = parseOptions(args);
   const list = find();
   // COUNT 0 and MAXLEN 0 mean no limit.
   const positions = list

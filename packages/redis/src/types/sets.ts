@@ -60,13 +60,16 @@ function defineSetOperation(
   ];
 }
 
+/** Implements `SINTERCARD numkeys key ... [LIMIT limit]`. */
 function countCommon(args: Arguments, entries: Pick<Entries, 'find'>): Combination {
   const keyCount = parseInteger(args[1]!) ?? 0n;
   if (keyCount <= 0n) throw new RespError('ERR numkeys should be greater than 0');
   if (keyCount > BigInt(args.length - 2))
     throw new RespError("ERR Number of keys can't be greater than number of args");
-  const end = 2 + Number(keyCount);
-  return countIntersection(args, end, () => distinctKeys(args.slice(2, end)).map((key) => findSet(entries, key)));
+  const keysEnd = 2 + Number(keyCount);
+  return countIntersection(args, keysEnd, () =>
+    distinctKeys(args.slice(2, keysEnd)).map((key) => findSet(entries, key)),
+  );
 }
 
 export const setCommands: readonly RespCommand[] = define('set', [
@@ -87,6 +90,7 @@ export const setCommands: readonly RespCommand[] = define('set', [
     flags: 'write fast',
     summary: 'Moves a member to another set.',
     toCommand: ([, key, to, member]) => {
+      // `from` and `at` are list ends, which do not apply to a set.
       const operation = { type: ItemsOperationType.transfer, to: to!, member: member!, from: 0, at: 0 } as const;
       return collectionUpdate(key!, set, 'srem', operation);
     },

@@ -16,7 +16,7 @@ const freeBytes = 64;
  */
 const costPerByte = { read: 8, write: 128, number: 128 };
 
-/** Charges the request's allowance for processing a key name or weight. Throws if the allowance is exceeded. */
+/** Charges a key name or weight to the request's allowance, which limits its work. Throws if that is exceeded. */
 export function chargeSortWork({ length }: Uint8Array, use: keyof typeof costPerByte): void {
   if (length > freeBytes) Allowance.current?.copy(costPerByte[use] * (length - freeBytes));
 }
@@ -45,6 +45,7 @@ export class SortPattern {
     this.#starAt = text.indexOf(star);
     let at = this.hasStar ? this.#starAt + 1 : text.length;
     while (at < text.length && (text[at] !== dash || text[at + 1] !== greaterThan)) at++;
+    // A `->` with no field name after it is part of the key.
     this.#keyEnd = at + 2 < text.length ? at : text.length;
   }
 
@@ -69,6 +70,7 @@ export class SortPattern {
     if (keyEnd - 1 + element.length > maxLimits.maxKeyBytes) return undefined;
     const key = concatBytes([text.subarray(0, starAt), element, text.subarray(starAt + 1, keyEnd)]);
     chargeSortWork(key, use);
+    // A pattern must not reach another database by producing that database's key prefix.
     const found = isKeyOf(database, key) ? entries.find(keyIn(database, key)) : undefined;
     if (keyEnd === text.length) return found?.collection ? undefined : found?.value;
     if (found?.collection?.type !== CollectionType.hash) return undefined;

@@ -35,7 +35,9 @@ interface SortOptions {
   /** The count of LIMIT. A negative count means no limit. */
   readonly maxCount: number;
   readonly isDescending: boolean;
+  /** Set by ALPHA: weights are compared as text instead of as numbers. */
   readonly isText: boolean;
+  /** The STORE key. */
   readonly target: Uint8Array | undefined;
 }
 
@@ -88,7 +90,7 @@ function findSortable({ find }: EntryLookup, key: Uint8Array): Collection | unde
 }
 
 /** The work budget per step, in `SortPattern.costOf` units. */
-const stepCost = 400;
+const maxCostPerStep = 400;
 
 /** Derives the sort order. A BY pattern without `*` gives all elements the same weight, so they keep their order. */
 function sortingOf({ by, isText, isDescending, offset, maxCount }: SortOptions): Sorting {
@@ -104,21 +106,22 @@ const redisSortRules: SortRules = {
 };
 
 /**
- * The charge per stored item, because STORE writes them all in one turn. It allows about half a million items more than
- * the source has elements.
+ * STORE writes all its items in one event loop turn, so each counts as this many copied bytes toward the request's work
+ * limit. The result can then have about half a million more items than the source.
  */
 const chargePerStoredItem = 4_096;
 
-function* sort(
+/** Returns the sorted elements, or their values for the GET patterns. Yields when other clients may be served. */
+function* sortInSteps(
   collection: Collection | undefined,
   options: SortOptions,
   entries: EntryLookup,
   database: number,
 ): Generator<undefined, readonly (Uint8Array | undefined)[]> {
   const { by, getPatterns, target } = options;
-  const source: PatternContext = { entries, database, use: target ? 'write' : 'read' };
+  const context: PatternContext = { entries, database, use: target ? 'write' : 'read' };
   const weightOf = (element: Uint8Array): Uint8Array | undefined => {
-    const weight = by!.lookUp(element, source);
+    const weight = by!.lookUp(element, context);
     if (weight) chargeSortWork(weight, options.isText ? 'read' : 'number');
     return weight;
   };
@@ -130,13 +133,13 @@ function* sort(
   let cost = 0;
   for (const element of selected)
     for (const pattern of getPatterns) {
-      const value = withTemporaryMemory(() => pattern.lookUp(element, source));
+      const value = withTemporaryMemory(() => pattern.lookUp(element, context));
       // Charge even for missing values and for `#`, which involve no copy and would otherwise be free.
       spend((value?.length ?? 0) + replyOverheadBytes);
       if (target) Allowance.current?.copy(chargePerStoredItem);
       found.push(value);
       cost += pattern.costOf(element.length);
-      if (cost < stepCost) continue;
+      if (cost < maxCostPerStep) continue;
       cost = 0;
       yield;
     }
@@ -150,15 +153,15 @@ function sortNow(
   database: number,
 ): readonly (Uint8Array | undefined)[] {
   const collection = findSortable(entries, args[1]!);
-  return finish(sort(collection, options, entries, database));
+  return finish(sortInSteps(collection, options, entries, database));
 }
 
 function sortAndStore(args: Arguments, entries: Entries, database: number): RespReply {
   const options = parseOptions(args, { canStore: true });
   const { target, getPatterns } = options;
   // SORT can produce a huge write from only a few arguments (docs/design/commands.md#large-commands).
-  if ((findSortable(entries, args[1]!)?.size ?? 0) * Math.max(1, getPatterns.length) >= manyItems)
-    entries.server.cache.announceBusy?.();
+  const maxResultCount = (findSortable(entries, args[1]!)?.size ?? 0) * Math.max(1, getPatterns.length);
+  if (maxResultCount >= manyItems) entries.server.cache.announceBusy?.();
   const found = sortNow(args, entries, options, database);
   if (!target) return found;
   const elements = found.map((value) => value ?? noBytes);
@@ -177,8 +180,10 @@ function storeAsWrite(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toRepl
   const options = ifValid(() => parseOptions(args, { canStore: true }));
   if (!options) return undefined;
   const { target, getPatterns, by, isDescending } = options;
+  const readsOtherKeys = getPatterns.length > 0 || by?.hasStar;
+  if (!target || readsOtherKeys) return undefined;
   // A logged sort cannot reverse a list or set that it leaves unsorted. See `logSortRules`.
-  if (!target || getPatterns.length > 0 || (by && (by.hasStar || isDescending))) return undefined;
+  if (by && isDescending) return undefined;
   const operation = { type: ItemsOperationType.sort, from: args[1]!, ...sortingOf(options) } as const;
   return {
     toCommand: () => collectionUpdate(target, CollectionType.list, 'sortstore', operation, { replaces: true }),
@@ -200,11 +205,12 @@ function combine(args: Arguments, entries: EntryLookup): Combination {
   const sourceCollection = findSortable(entries, args[1]!);
   const { size = 0, bytes = 0 } = sourceCollection ?? {};
   const patterns = options.by?.hasStar ? [options.by, ...options.getPatterns] : options.getPatterns;
-  const costPerElement = patterns.reduce((sum, pattern) => sum + pattern.costOf(bytes / (size || 1)), 0);
+  const averageElementBytes = bytes / (size || 1);
+  const costPerElement = patterns.reduce((sum, pattern) => sum + pattern.costOf(averageElementBytes), 0);
   return {
     collections: [sourceCollection],
     size: size * Math.max(1, costPerElement),
-    toSteps: ([collection]) => sort(collection, options, entries, database),
+    toSteps: ([collection]) => sortInSteps(collection, options, entries, database),
   };
 }
 

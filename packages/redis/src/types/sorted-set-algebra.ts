@@ -16,6 +16,10 @@ import {
 import { ifValid, keywordOf, requireInteger, syntaxError, textOf, wrongType } from '../syntax/arguments.js';
 import { parseScore, scoredReply } from '../syntax/scores.js';
 
+/** The index of `numkeys` in the read-only commands, and in their STORE variants. */
+const readNumKeysAt = 1;
+const storeNumKeysAt = 2;
+
 type AggregateName = Combining['aggregate'];
 
 function parseAggregate(argument: Uint8Array | undefined): AggregateName | undefined {
@@ -30,13 +34,13 @@ interface CombineRequest {
   readonly withScores: boolean;
 }
 
-/** Parses `numkeys` at position `at`, and returns the keys that follow. Throws a `RespError`. */
-function parseKeys(args: Arguments, at: number): Arguments {
-  const keyCount = Number(requireInteger(args[at]));
+/** Parses `numkeys` at position `numKeysAt`, and returns the keys that follow. Throws a `RespError`. */
+function parseKeys(args: Arguments, numKeysAt: number): Arguments {
+  const keyCount = Number(requireInteger(args[numKeysAt]));
   const name = textOf(args[0]!).toLowerCase();
   if (keyCount < 1) throw new RespError(`ERR at least 1 input key is needed for '${name}' command`);
-  if (keyCount > args.length - at - 1) throw syntaxError();
-  return args.slice(at + 1, at + 1 + keyCount);
+  if (keyCount > args.length - numKeysAt - 1) throw syntaxError();
+  return args.slice(numKeysAt + 1, numKeysAt + 1 + keyCount);
 }
 
 /** Limits how often a key may be repeated, because each occurrence reads all its items again. */
@@ -65,32 +69,32 @@ function findSetOrSortedSet(entries: Pick<Entries, 'find'>, key: Uint8Array): Co
 const emptyKeyspace: Pick<Entries, 'find'> = { find: () => undefined };
 
 /**
- * Parses `numkeys key ... [WEIGHTS weight ...] [AGGREGATE ...] [WITHSCORES]`. ZDIFF has no WEIGHTS or AGGREGATE. `at`
- * is the index of `numkeys`: 1, or 2 for the STORE variants, which do not accept WITHSCORES.
+ * Parses `numkeys key ... [WEIGHTS weight ...] [AGGREGATE ...] [WITHSCORES]`, and looks up the keys. ZDIFF has no
+ * WEIGHTS or AGGREGATE, and the STORE variants have no WITHSCORES.
  */
 function parseRequest(
   args: Arguments,
-  at: number,
+  numKeysAt: number,
   entries: Pick<Entries, 'find'>,
   how: Combining['how'],
 ): CombineRequest {
-  const hasOptions = how !== 'difference';
-  const keys = parseKeys(args, at);
-  const inputKeys = hasOptions ? checkRepetitions(keys) : neededKeys(how, keys);
+  const acceptsWeights = how !== 'difference';
+  const keys = parseKeys(args, numKeysAt);
+  const inputKeys = acceptsWeights ? checkRepetitions(keys) : neededKeys(how, keys);
   const found = inputKeys.map((key) => findSetOrSortedSet(entries, key));
   let weights: readonly number[] = [];
   let aggregate: AggregateName = 'sum';
   let withScores = false;
-  for (let i = at + 1 + keys.length; i < args.length; i++) {
-    const option = keywordOf(args[i]);
-    if (option === 'WEIGHTS' && hasOptions && i + keys.length < args.length) {
+  for (let at = numKeysAt + 1 + keys.length; at < args.length; at++) {
+    const option = keywordOf(args[at]);
+    if (option === 'WEIGHTS' && acceptsWeights && at + keys.length < args.length) {
       weights = args
-        .slice(i + 1, i + 1 + keys.length)
+        .slice(at + 1, at + 1 + keys.length)
         .map((weight) => parseScore(weight, 'ERR weight value is not a float'));
-      i += keys.length;
-    } else if (option === 'AGGREGATE' && hasOptions && parseAggregate(args[i + 1]))
-      aggregate = parseAggregate(args[++i])!;
-    else if (option === 'WITHSCORES' && at === 1) withScores = true;
+      at += keys.length;
+    } else if (option === 'AGGREGATE' && acceptsWeights && parseAggregate(args[at + 1]))
+      aggregate = parseAggregate(args[++at])!;
+    else if (option === 'WITHSCORES' && numKeysAt === readNumKeysAt) withScores = true;
     else throw syntaxError();
   }
   return { keys: inputKeys, collections: found, combining: { how, weights, aggregate }, withScores };
@@ -109,12 +113,12 @@ function defineSetOperation(
   how: Combining['how'],
   summary: string,
 ): readonly Definition[] {
-  const options = how !== 'difference' ? ' [WEIGHTS weight ...] [AGGREGATE (SUM | MIN | MAX)]' : '';
+  const optionsSyntax = how !== 'difference' ? ' [WEIGHTS weight ...] [AGGREGATE (SUM | MIN | MAX)]' : '';
   return [
     defineCombination(
-      { syntax: `${name} numkeys key ...${options} [WITHSCORES]`, flags: 'readonly movablekeys', summary },
+      { syntax: `${name} numkeys key ...${optionsSyntax} [WITHSCORES]`, flags: 'readonly movablekeys', summary },
       (args, entries) => {
-        const request = parseRequest(args, 1, entries, how);
+        const request = parseRequest(args, readNumKeysAt, entries, how);
         return {
           collections: request.collections,
           *toSteps(collections) {
@@ -127,20 +131,20 @@ function defineSetOperation(
       },
     ),
     {
-      syntax: `${name}store destination numkeys key ...${options}`,
+      syntax: `${name}store destination numkeys key ...${optionsSyntax}`,
       flags: 'write denyoom movablekeys',
       summary: `Stores the result of ${name.toUpperCase()}.`,
       toCommand: (args) => {
-        const { keys, combining } = parseRequest(args, 2, emptyKeyspace, how);
-
+        const { keys, combining } = parseRequest(args, storeNumKeysAt, emptyKeyspace, how);
         const operation = { type: ItemsOperationType.combine, keys, combining } as const;
         return collectionUpdate(args[1]!, CollectionType.sortedSet, `${name}store`, operation, { replaces: true });
       },
-      // As in Redis, type errors take precedence over invalid options.
+      // As in Redis, type errors take precedence over invalid options. Invalid arguments are therefore parsed again
+      // with the real keys, which throws the right error.
       fallbackFor: (args) => {
-        if (ifValid(() => parseRequest(args, 2, emptyKeyspace, how))) return undefined;
+        if (ifValid(() => parseRequest(args, storeNumKeysAt, emptyKeyspace, how))) return undefined;
         return (_, entries) => {
-          parseRequest(args, 2, entries, how);
+          parseRequest(args, storeNumKeysAt, entries, how);
           throw syntaxError();
         };
       },
@@ -148,8 +152,9 @@ function defineSetOperation(
   ];
 }
 
+/** Implements ZINTERCARD. */
 function countCommon(args: Arguments, entries: Pick<Entries, 'find'>): Combination {
-  const keys = parseKeys(args, 1);
+  const keys = parseKeys(args, readNumKeysAt);
   const collections = distinctKeys(keys).map((key) => findSetOrSortedSet(entries, key));
   return countIntersection(args, 2 + keys.length, () => collections);
 }

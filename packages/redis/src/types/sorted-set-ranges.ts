@@ -35,19 +35,19 @@ export function parseRankRange(from: Uint8Array, to: Uint8Array): ItemRange {
 
 const rangeParsers = { rank: parseRankRange, score: parseScoreRange, member: parseMemberRange };
 
-/** Parses the range bounds starting at index `at`, and the options that follow. Throws a `RespError`. */
-function parseSelection(args: Arguments, at: number, variant: RangeVariant): Selection {
+/** Parses the range bounds starting at index `boundsAt`, and the options that follow. Throws a `RespError`. */
+function parseSelection(args: Arguments, boundsAt: number, variant: RangeVariant): Selection {
   let { by, isReverse = false } = variant;
   let offset = 0;
   let maxCount = -1;
   let withScores = false;
-  for (let i = at + 2; i < args.length; i++) {
-    const option = keywordOf(args[i]);
+  for (let at = boundsAt + 2; at < args.length; at++) {
+    const option = keywordOf(args[at]);
     if (option === 'WITHSCORES' && variant.allowsScores) withScores = true;
-    else if (option === 'LIMIT' && i + 2 < args.length) {
-      offset = parseCount(args[i + 1]);
-      maxCount = parseCount(args[i + 2]);
-      i += 2;
+    else if (option === 'LIMIT' && at + 2 < args.length) {
+      offset = parseCount(args[at + 1]);
+      maxCount = parseCount(args[at + 2]);
+      at += 2;
     } else if (option === 'REV' && variant.by === undefined && !isReverse) isReverse = true;
     else if (option === 'BYLEX' && by === undefined) by = 'member';
     else if (option === 'BYSCORE' && by === undefined) by = 'score';
@@ -62,23 +62,23 @@ function parseSelection(args: Arguments, at: number, variant: RangeVariant): Sel
     throw new RespError('ERR syntax error, WITHSCORES not supported in combination with BYLEX');
   // Reversed score and member ranges give their maximum first.
   const isSwapped = isReverse && by !== 'rank';
-  const min = args[isSwapped ? at + 1 : at]!;
-  const max = args[isSwapped ? at : at + 1]!;
+  const min = args[isSwapped ? boundsAt + 1 : boundsAt]!;
+  const max = args[isSwapped ? boundsAt : boundsAt + 1]!;
   return { range: rangeParsers[by](min, max) as Selection['range'], offset, maxCount, isReverse, withScores };
 }
 
-function select(entries: Pick<Entries, 'find'>, key: Uint8Array, selection: Selection): Listing {
+function listSelection(entries: Pick<Entries, 'find'>, key: Uint8Array, selection: Selection): Listing {
   const collection = findCollection(entries, key, sortedSet);
   const [shape, toElements] = scoredShape(selection.withScores);
   if (!collection) return createListing(collection, shape, toElements);
   const { offset, maxCount, isReverse } = selection;
-  const part = limitRanks(selectedRanks(collection, selection), { offset, most: maxCount, isReverse });
-  return createListing(collection, shape, toElements, part);
+  const ranks = limitRanks(selectedRanks(collection, selection), { offset, most: maxCount, isReverse });
+  return createListing(collection, shape, toElements, ranks);
 }
 
 function defineRange(name: string, syntax: string, summary: string, variant: RangeVariant): Definition {
   return defineListing({ syntax: `${name} key ${syntax}`, summary }, (args, entries) =>
-    select(entries, args[1]!, parseSelection(args, 2, variant)),
+    listSelection(entries, args[1]!, parseSelection(args, 2, variant)),
   );
 }
 

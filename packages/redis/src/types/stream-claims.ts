@@ -12,16 +12,25 @@ import type { Group, PendingEntry } from './stream-items.js';
 import { entryReply } from './streams.js';
 
 interface ClaimOptions {
+  /** The Unix time to record as the last delivery. */
   readonly deliveredMs: number;
   /** The delivery count from RETRYCOUNT. If undefined, the count is incremented, except with JUSTID. */
   readonly deliveries: number | undefined;
+  /** Set by FORCE: an entry is claimed even if it is not pending. */
   readonly isForced: boolean;
+  /** Set by JUSTID: the reply contains only IDs. */
   readonly isJustId: boolean;
 }
 
-function afterClaim(old: PendingEntry, consumer: Uint8Array, claim: ClaimOptions): PendingEntry {
-  const deliveries = claim.deliveries ?? old.deliveries + (claim.isJustId ? 0 : 1);
-  return { id: old.id, consumer, deliveredMs: claim.deliveredMs, deliveries };
+/** The index of the first ID in XCLAIM's arguments. */
+const firstIdAt = 5;
+const digitZero = 0x30;
+const digitNine = 0x39;
+
+/** Returns a pending entry as it will be once `consumer` has claimed it. */
+function afterClaim(pending: PendingEntry, consumer: Uint8Array, options: ClaimOptions): PendingEntry {
+  const deliveries = options.deliveries ?? pending.deliveries + (options.isJustId ? 0 : 1);
+  return { id: pending.id, consumer, deliveredMs: options.deliveredMs, deliveries };
 }
 
 /** Whether a pending entry was delivered too recently to be claimed. Always false for a deleted entry. */
@@ -31,75 +40,81 @@ function isTooRecent(stream: Stream, { id, deliveredMs }: PendingEntry, cutoffAt
 
 /**
  * Assigns a pending entry to a consumer, and returns its reply. If the stream entry was deleted, removes the pending
- * entry and returns undefined. `isNew` means that FORCE created `old`, so it is not stored yet.
+ * entry and returns undefined. `isCreatedByForce` means that `pending` is not stored yet.
  */
 function claimOne(
   stream: Stream,
   group: Group,
-  old: PendingEntry,
+  pending: PendingEntry,
   consumer: Uint8Array,
-  claim: ClaimOptions,
-  isNew = false,
+  options: ClaimOptions,
+  isCreatedByForce = false,
 ): RespReply | undefined {
-  const entry = stream.entry(old.id);
+  const entry = stream.entry(pending.id);
   if (!entry) {
-    stream.removePending(group, old);
+    stream.removePending(group, pending);
     return undefined;
   }
-  stream.putPending(group, afterClaim(old, consumer, claim), isNew ? undefined : old);
-  return claim.isJustId ? utf8(idText(old.id)) : entryReply(entry);
+  stream.putPending(group, afterClaim(pending, consumer, options), isCreatedByForce ? undefined : pending);
+  return options.isJustId ? utf8(idText(pending.id)) : entryReply(entry);
 }
 
 /** Whether an XCLAIM argument is an option, meaning that it does not start like an ID. */
 function isOption(arg: Uint8Array): boolean {
   // Test for a leading digit first, which avoids decoding. White space and a plus sign may also precede an ID.
-  return !(arg[0]! >= 0x30 && arg[0]! <= 0x39) && !/^[\t-\r ]*\+?\d/.test(textOf(arg));
+  return !(arg[0]! >= digitZero && arg[0]! <= digitNine) && !/^[\t-\r ]*\+?\d/.test(textOf(arg));
 }
 
+/** Parses the XCLAIM options that follow the IDs. `lastId` is the value of LASTID. Throws a `RespError`. */
+function parseClaimOptions(args: Arguments, nowMs: number): ClaimOptions & { readonly lastId: StreamId | undefined } {
+  let deliveredMs = nowMs;
+  let deliveries: number | undefined;
+  let isForced = false;
+  let isJustId = false;
+  let lastId: StreamId | undefined;
+  for (let at = 0; at < args.length; at++) {
+    const option = keywordOf(args[at]);
+    const hasValue = at + 1 < args.length;
+    const description = `${option} option argument for XCLAIM`;
+    if (option === 'FORCE') isForced = true;
+    else if (option === 'JUSTID') isJustId = true;
+    else if (option === 'IDLE' && hasValue) deliveredMs = nowMs - parseNumber(args[++at], description);
+    else if (option === 'TIME' && hasValue) deliveredMs = parseNumber(args[++at], description);
+    else if (option === 'RETRYCOUNT' && hasValue) {
+      const retryCount = parseNumber(args[++at], description);
+      deliveries = retryCount < 0 ? undefined : retryCount;
+    } else if (option === 'LASTID' && hasValue) lastId = parseId(args[++at]!);
+    else throw new RespError(`ERR Unrecognized XCLAIM option '${textOf(args[at]!)}'`);
+  }
+  // As in Redis, a negative or future time is not an error, because the client's clock may differ from ours.
+  if (deliveredMs < 0 || deliveredMs > nowMs) deliveredMs = nowMs;
+  return { deliveredMs, deliveries, isForced, isJustId, lastId };
+}
+
+/** Implements XCLAIM. */
 function claim(args: Arguments, entries: Entries): RespReply {
-  const [, key, name, consumer, idle, ...rest] = args as [Uint8Array, ...Uint8Array[]];
-  const [stream, group] = requireGroup(entries, key!, name!);
-  const minIdleMs = Math.max(0, parseNumber(idle, 'min-idle-time argument for XCLAIM'));
+  const [, key, groupName, consumer, minIdleTime, ...rest] = args as [Uint8Array, ...Uint8Array[]];
+  const [stream, group] = requireGroup(entries, key!, groupName!);
+  const minIdleMs = Math.max(0, parseNumber(minIdleTime, 'min-idle-time argument for XCLAIM'));
   const firstOptionAt = rest.findIndex(isOption);
   const ids = (firstOptionAt < 0 ? rest : rest.slice(0, firstOptionAt)).map((id) => parseId(id));
   const { nowMs } = entries;
-  let claimOptions: ClaimOptions = { deliveredMs: nowMs, deliveries: undefined, isForced: false, isJustId: false };
-  let last: StreamId | undefined;
-  for (let at = firstOptionAt < 0 ? rest.length : firstOptionAt; at < rest.length; at++) {
-    const option = keywordOf(rest[at]);
-    const value = rest[at + 1];
-    if (option === 'FORCE') claimOptions = { ...claimOptions, isForced: true };
-    else if (option === 'JUSTID') claimOptions = { ...claimOptions, isJustId: true };
-    else if (!value) throw new RespError(`ERR Unrecognized XCLAIM option '${textOf(rest[at]!)}'`);
-    else {
-      const number = (): number => parseNumber(value, `${option} option argument for XCLAIM`);
-      if (option === 'IDLE') claimOptions = { ...claimOptions, deliveredMs: nowMs - number() };
-      else if (option === 'TIME') claimOptions = { ...claimOptions, deliveredMs: number() };
-      else if (option === 'RETRYCOUNT')
-        claimOptions = { ...claimOptions, deliveries: number() < 0 ? undefined : number() };
-      else if (option === 'LASTID') last = parseId(value);
-      else throw new RespError(`ERR Unrecognized XCLAIM option '${textOf(rest[at]!)}'`);
-      at++;
-    }
-  }
-  claimOptions = {
-    ...claimOptions,
-    deliveredMs: claimOptions.deliveredMs < 0 ? nowMs : Math.min(nowMs, claimOptions.deliveredMs),
-  };
-  if (last !== undefined && last > group.lastId) stream.putGroup({ ...group, lastId: last });
+  const options = parseClaimOptions(rest.slice(ids.length), nowMs);
+  const { lastId } = options;
+  if (lastId !== undefined && lastId > group.lastId) stream.putGroup({ ...group, lastId });
   const replies: RespReply[] = [];
   // Track claims here, because an ID may be repeated and the stream does not reflect changes until it is saved.
   const claimsById = new IdMap<PendingEntry>();
   for (const id of ids) {
-    const old = claimsById.get(id) ?? stream.pendingEntry(group, id);
-    if (!old && !claimOptions.isForced) continue;
-    if (old && isTooRecent(stream, old, nowMs - minIdleMs)) continue;
-    if (!old && !stream.entry(id)) continue;
-    const pending = old ?? { id, consumer: consumer!, deliveredMs: nowMs, deliveries: 1 };
-    const reply = claimOne(stream, group, pending, consumer!, claimOptions, !old);
+    const existing = claimsById.get(id) ?? stream.pendingEntry(group, id);
+    if (existing && isTooRecent(stream, existing, nowMs - minIdleMs)) continue;
+    const isCreatedByForce = !existing && options.isForced && stream.entry(id) !== undefined;
+    if (!existing && !isCreatedByForce) continue;
+    const pending = existing ?? { id, consumer: consumer!, deliveredMs: nowMs, deliveries: 1 };
+    const reply = claimOne(stream, group, pending, consumer!, options, isCreatedByForce);
     if (reply === undefined) continue;
     replies.push(reply);
-    claimsById.set(id, afterClaim(pending, consumer!, claimOptions));
+    claimsById.set(id, afterClaim(pending, consumer!, options));
   }
   saveConsumer(stream, group, consumer!, entries, key!, replies.length > 0 ? 'served' : 'empty');
   return replies;
@@ -117,18 +132,22 @@ const seenIntervalMs = 1_000;
 export function saveConsumer(
   stream: Stream,
   group: Group,
-  name: Uint8Array,
+  consumerName: Uint8Array,
   entries: Entries,
   key: Uint8Array,
   outcome: 'served' | 'history' | 'empty',
 ): void {
   const { nowMs } = entries;
-  if (entries.allowOverLimit && entries.written.bytes === 0 && isAlmostFull(entries)) entries.allowOverLimit();
-  const old = stream.consumer(group, name);
-  const shouldRecordActivity = outcome !== 'empty' || old === undefined || nowMs - old.seenMs >= seenIntervalMs;
-  if (shouldRecordActivity)
-    stream.putConsumer(group, { name, seenMs: nowMs, activeMs: outcome === 'served' ? nowMs : old?.activeMs });
-  stream.save(entries, key, old ? 'quiet' : 'xgroup-createconsumer');
+  // Permission to exceed the limit covers the whole transaction, so do not request it on behalf of earlier writes.
+  const isFirstWrite = entries.written.bytes === 0;
+  if (entries.allowOverLimit && isFirstWrite && isAlmostFull(entries)) entries.allowOverLimit();
+  const existing = stream.consumer(group, consumerName);
+  const shouldRecordActivity = outcome !== 'empty' || !existing || nowMs - existing.seenMs >= seenIntervalMs;
+  if (shouldRecordActivity) {
+    const activeMs = outcome === 'served' ? nowMs : existing?.activeMs;
+    stream.putConsumer(group, { name: consumerName, seenMs: nowMs, activeMs });
+  }
+  stream.save(entries, key, existing ? 'quiet' : 'xgroup-createconsumer');
 }
 
 /** An upper bound on the store memory for the pending entries that one command creates. */
@@ -155,41 +174,54 @@ function parseNumber(argument: Uint8Array | undefined, description: string): num
   return Number(requireInteger(argument, `ERR Invalid ${description}`));
 }
 
-function autoClaim(args: Arguments, entries: Entries): RespReply {
-  const [, key, name, consumer, idle, start, ...options] = args as [Uint8Array, ...Uint8Array[]];
-  const minIdleMs = Math.max(0, parseNumber(idle, 'min-idle-time argument for XAUTOCLAIM'));
-  const [from] = parseIdRange(start!, utf8('+'));
-  let maxCount = 100;
+const defaultAutoClaimCount = 100;
+/** Redis rejects a COUNT of this size or more. */
+const autoClaimCountLimit = 2 ** 59;
+
+/** Parses `[COUNT count] [JUSTID]`. Throws a `RespError`. */
+function parseAutoClaimOptions(options: Arguments): { readonly count: number; readonly isJustId: boolean } {
+  let count = defaultAutoClaimCount;
   let isJustId = false;
   for (let at = 0; at < options.length; at++) {
     const option = keywordOf(options[at]);
     if (option === 'JUSTID') isJustId = true;
     else if (option === 'COUNT' && at + 1 < options.length) {
-      maxCount = Number(requireInteger(options[++at], 'ERR COUNT must be > 0'));
-      if (maxCount < 1 || maxCount >= 2 ** 59) throw new RespError('ERR COUNT must be > 0');
+      count = Number(requireInteger(options[++at], 'ERR COUNT must be > 0'));
+      if (count < 1 || count >= autoClaimCountLimit) throw new RespError('ERR COUNT must be > 0');
     } else throw syntaxError();
   }
-  const [stream, group] = requireGroup(entries, key!, name!);
+  return { count, isJustId };
+}
+
+/** Implements XAUTOCLAIM. The reply starts with the ID to continue from, which is 0-0 once the scan is complete. */
+function autoClaim(args: Arguments, entries: Entries): RespReply {
+  const [, key, groupName, consumer, minIdleTime, start, ...options] = args;
+  const minIdleMs = Math.max(0, parseNumber(minIdleTime, 'min-idle-time argument for XAUTOCLAIM'));
+  const [from] = parseIdRange(start!, utf8('+'));
+  const { count, isJustId } = parseAutoClaimOptions(options);
+  const [stream, group] = requireGroup(entries, key!, groupName!);
   const { nowMs } = entries;
   const claimOptions = { deliveredMs: nowMs, deliveries: undefined, isForced: false, isJustId };
   const replies: RespReply[] = [];
-  const deleted: RespReply[] = [];
-  maxCount = Math.min(maxCount, maxEntriesPerDelivery(consumer!));
+  const deletedIds: RespReply[] = [];
+  const maxCount = Math.min(count, maxEntriesPerDelivery(consumer!));
   // As in Redis, scan at most ten times as many entries as were requested.
+  const maxScannedCount = 10 * maxCount;
   let scannedCount = 0;
-  let next = 0n;
-  for (const old of stream.searchPending(group, { from, to: maxStreamId })) {
-    if (replies.length + deleted.length === maxCount || scannedCount++ === 10 * maxCount) {
-      next = old.id;
+  let cursor = 0n;
+  for (const pending of stream.searchPending(group, { from, to: maxStreamId })) {
+    if (replies.length + deletedIds.length === maxCount || scannedCount === maxScannedCount) {
+      cursor = pending.id;
       break;
     }
-    if (isTooRecent(stream, old, nowMs - minIdleMs)) continue;
-    const reply = claimOne(stream, group, old, consumer!, claimOptions);
-    if (reply === undefined) deleted.push(utf8(idText(old.id)));
+    scannedCount++;
+    if (isTooRecent(stream, pending, nowMs - minIdleMs)) continue;
+    const reply = claimOne(stream, group, pending, consumer!, claimOptions);
+    if (reply === undefined) deletedIds.push(utf8(idText(pending.id)));
     else replies.push(reply);
   }
   saveConsumer(stream, group, consumer!, entries, key!, replies.length > 0 ? 'served' : 'empty');
-  return [utf8(idText(next)), replies, deleted];
+  return [utf8(idText(cursor)), replies, deletedIds];
 }
 
 export const streamClaimCommands: readonly RespCommand[] = define('stream', [
@@ -200,8 +232,8 @@ export const streamClaimCommands: readonly RespCommand[] = define('stream', [
     summary: 'Transfers pending entries to another consumer.',
     change: claim,
     divide: (args) => {
-      const to = args.findIndex((arg, at) => at >= 5 && isOption(arg));
-      return { from: 5, to: to < 0 ? args.length : to, check: parseId };
+      const to = args.findIndex((arg, at) => at >= firstIdAt && isOption(arg));
+      return { from: firstIdAt, to: to < 0 ? args.length : to, check: parseId };
     },
   },
   {

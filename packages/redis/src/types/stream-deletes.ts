@@ -12,7 +12,11 @@ import { removeEntries } from './streams.js';
 /** The reply codes, one of which is returned for each ID. */
 const Outcome = { missing: -1, deleted: 1, stillReferenced: 2 } as const;
 
-/** Parses `[KEEPREF | DELREF | ACKED] IDS numids id ...`. Throws a `RespError`. */
+/**
+ * Parses `[KEEPREF | DELREF | ACKED] IDS numids id ...`. KEEPREF keeps the groups' pending entries, DELREF removes
+ * them, and ACKED deletes only what every group has read and acknowledged. `idsAt` is the index of the first ID in
+ * `options`. Throws a `RespError`.
+ */
 function parseOptions(options: Arguments): { readonly mode: string; readonly ids: Arguments; readonly idsAt: number } {
   let mode: string | undefined;
   let ids: Arguments | undefined;
@@ -35,11 +39,11 @@ function parseOptions(options: Arguments): { readonly mode: string; readonly ids
 }
 
 /** Returns a function that locates the ID list, so that a large command can be split. */
-function divideIds(firstOption: number): Divide {
+function divideIds(firstOptionAt: number): Divide {
   return (args) => {
-    const parsed = ifValid(() => parseOptions(args.slice(firstOption)));
+    const parsed = ifValid(() => parseOptions(args.slice(firstOptionAt)));
     if (!parsed) return undefined;
-    const from = firstOption + parsed.idsAt;
+    const from = firstOptionAt + parsed.idsAt;
     return { from, to: from + parsed.ids.length, isCounted: true, check: parseId };
   };
 }
@@ -57,21 +61,23 @@ function deleteEntries(
   if (!stream || (groupName && !ackGroup)) return ids.map(() => Outcome.missing);
   const groups = mode === 'KEEPREF' ? [] : stream.groups;
   const otherGroups = groups.filter(({ number }) => number !== ackGroup?.number);
-  const pendingIn = (id: StreamId): readonly (readonly [Group, PendingEntry])[] =>
+  const otherGroupReferences = (id: StreamId): readonly (readonly [Group, PendingEntry])[] =>
     otherGroups.flatMap((group) => {
       const pending = stream.pendingEntry(group, id);
       return pending ? [[group, pending] as const] : [];
     });
   const deletedIds: StreamId[] = [];
-  const removeOne = (id: StreamId): number => {
+  const deleteOne = (id: StreamId): number => {
     const pending = ackGroup && stream.pendingEntry(ackGroup, id);
     if (ackGroup && !pending) return Outcome.missing;
     if (ackGroup && pending) stream.removePending(ackGroup, pending);
-    if (mode === 'ACKED' && (groups.some(({ lastId }) => lastId < id) || pendingIn(id).length > 0))
+    if (mode === 'ACKED' && (groups.some(({ lastId }) => lastId < id) || otherGroupReferences(id).length > 0))
       return Outcome.stillReferenced;
-    if (mode === 'DELREF') for (const [group, reference] of pendingIn(id)) stream.removePending(group, reference);
+    if (mode === 'DELREF')
+      for (const [group, reference] of otherGroupReferences(id)) stream.removePending(group, reference);
     const exists = stream.hasEntry(id);
     if (exists) deletedIds.push(id);
+    // XACKDEL succeeds once it has acknowledged the entry, even if the entry was already deleted.
     return exists || ackGroup ? Outcome.deleted : Outcome.missing;
   };
   // Track outcomes here, because an ID may be repeated and the stream does not reflect changes until it is saved.
@@ -80,9 +86,10 @@ function deleteEntries(
     .map((arg) => parseId(arg))
     .map((id) => {
       const earlierOutcome = outcomeById.get(id);
+      // A repeated ID finds nothing left to acknowledge or delete, unless XDELEX had to keep the entry.
       if (earlierOutcome !== undefined)
         return !ackGroup && earlierOutcome === Outcome.stillReferenced ? Outcome.stillReferenced : Outcome.missing;
-      const outcome = removeOne(id);
+      const outcome = deleteOne(id);
       outcomeById.set(id, outcome);
       return outcome;
     });

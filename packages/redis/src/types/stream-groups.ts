@@ -32,27 +32,28 @@ export function missingGroupError(key: Uint8Array, group: Uint8Array): RespError
 export function requireGroup(
   entries: Pick<Entries, 'find'>,
   key: Uint8Array,
-  name: Uint8Array,
+  groupName: Uint8Array,
   suffix?: string,
 ): readonly [Stream, Group] {
   const stream = Stream.find(entries, key);
-  const group = stream?.group(name);
-  if (!stream || !group) throw missingKeyOrGroupError(key, name, suffix);
+  const group = stream?.group(groupName);
+  if (!stream || !group) throw missingKeyOrGroupError(key, groupName, suffix);
   return [stream, group];
 }
 
 /** Returns the entries-read counter for a group positioned at `id`, or undefined if deletions make it unknown. */
 export function entriesReadAt(stream: Stream, id: StreamId): number | undefined {
-  const { added, lastId: last, highestDeletedId } = stream.metadata;
+  const { added, lastId, highestDeletedId } = stream.metadata;
   if (added === 0) return 0;
   const { length } = stream;
-  if (length === 0 && id < last) return added;
-  if (id === last) return added;
-  if (id > last) return undefined;
+  if (length === 0 && id < lastId) return added;
+  if (id === lastId) return added;
+  if (id > lastId) return undefined;
   const [first] = stream.entries(0n, maxStreamId, { maxCount: 1 });
-  if (highestDeletedId === 0n || (first && highestDeletedId < first.id)) {
-    if (first && id < first.id) return added - length;
-    if (first && id === first.id) return added - length + 1;
+  // Without gaps from deletions, all removed entries precede the first entry.
+  if (first && (highestDeletedId === 0n || highestDeletedId < first.id)) {
+    if (id < first.id) return added - length;
+    if (id === first.id) return added - length + 1;
   }
   return undefined;
 }
@@ -64,9 +65,14 @@ export function hasGapAfter(stream: Stream, id: StreamId): boolean {
   return first !== undefined && highestDeletedId >= first.id && highestDeletedId >= id;
 }
 
-function runXgroup(args: Arguments, entries: Entries): RespReply {
-  const [, , key, name, argument, ...options] = args as [Uint8Array, ...Uint8Array[]];
-  const subcommand = keywordOf(args[1]);
+/**
+ * Parses the options of XGROUP CREATE or SETID. `entriesRead` is undefined if it is omitted or -1, which means unknown.
+ * Throws a `RespError`.
+ */
+function parseXgroupOptions(
+  subcommand: string,
+  options: Arguments,
+): { readonly createsStream: boolean; readonly entriesRead: number | undefined } {
   const isCreating = subcommand === 'CREATE';
   let createsStream = false;
   let entriesRead: number | undefined;
@@ -79,22 +85,29 @@ function runXgroup(args: Arguments, entries: Entries): RespReply {
         if (entriesRead < -1) throw new RespError('ERR value for ENTRIESREAD must be positive or -1');
       } else throw syntaxError();
     }
+  return { createsStream, entriesRead: entriesRead === -1 ? undefined : entriesRead };
+}
+
+function runXgroup(args: Arguments, entries: Entries): RespReply {
+  const [, , key, groupName, idOrConsumer, ...options] = args;
+  const subcommand = keywordOf(args[1]);
+  const isCreating = subcommand === 'CREATE';
+  const { createsStream, entriesRead } = parseXgroupOptions(subcommand, options);
   const found = Stream.find(entries, key!);
   if (!found && !createsStream) throw missingKeyError();
   const stream = found ?? new Stream(undefined);
-  const group = stream.group(name!);
-  if (!isCreating && !group && subcommand !== 'DESTROY') throw missingGroupError(key!, name!);
+  const group = stream.group(groupName!);
+  if (!isCreating && !group && subcommand !== 'DESTROY') throw missingGroupError(key!, groupName!);
   switch (subcommand) {
     case 'CREATE':
     case 'SETID': {
       if (isCreating && group) throw new RespError('BUSYGROUP Consumer Group name already exists');
-      const id =
-        textOf(argument!) === '$' ? stream.metadata.lastId : (isCreating ? parseId : parseGroupPosition)(argument!);
+      const parsePosition = isCreating ? parseId : parseGroupPosition;
+      const id = textOf(idOrConsumer!) === '$' ? stream.metadata.lastId : parsePosition(idOrConsumer!);
       const number = group?.number ?? stream.metadata.nextGroup;
       if (!group) stream.metadata = { ...stream.metadata, nextGroup: number + 1 };
-      entriesRead =
-        entriesRead === undefined || entriesRead < 0 ? undefined : Math.min(entriesRead, stream.metadata.added);
-      stream.putGroup({ name: name!, number, lastId: id, read: entriesRead });
+      const read = entriesRead === undefined ? undefined : Math.min(entriesRead, stream.metadata.added);
+      stream.putGroup({ name: groupName!, number, lastId: id, read });
       stream.save(entries, key!, isCreating ? 'xgroup-create' : 'xgroup-setid');
       return ok;
     }
@@ -104,25 +117,26 @@ function runXgroup(args: Arguments, entries: Entries): RespReply {
       stream.save(entries, key!, 'xgroup-destroy');
       return 1;
     case 'CREATECONSUMER':
-      if (stream.consumer(group!, argument!)) return 0;
-      stream.putConsumer(group!, { name: argument!, seenMs: entries.nowMs, activeMs: undefined });
+      if (stream.consumer(group!, idOrConsumer!)) return 0;
+      stream.putConsumer(group!, { name: idOrConsumer!, seenMs: entries.nowMs, activeMs: undefined });
       stream.save(entries, key!, 'xgroup-createconsumer');
       return 1;
     default:
+      // DELCONSUMER is the only remaining subcommand.
       return deleteConsumer(args, entries, Number.POSITIVE_INFINITY).count;
   }
 }
 
 /** Looks up the stream and group that an XGROUP subcommand refers to. Throws a `RespError`. */
-function requireXgroupTarget([, , key, name]: Arguments, entries: Entries): readonly [Stream, Group] {
+function requireXgroupTarget([, , key, groupName]: Arguments, entries: Entries): readonly [Stream, Group] {
   const stream = Stream.find(entries, key!);
   if (!stream) throw missingKeyError();
-  const group = stream.group(name!);
-  if (!group) throw missingGroupError(key!, name!);
+  const group = stream.group(groupName!);
+  if (!group) throw missingGroupError(key!, groupName!);
   return [stream, group];
 }
 
-/** The number of pending entries that `XGROUP DELCONSUMER` removes per round. */
+/** `XGROUP DELCONSUMER` runs in rounds, so that it does not block other clients. Each removes this many entries. */
 const entriesPerRound = 1_000;
 
 /** Removes up to `maxCount` of a consumer's pending entries, and the consumer itself once none remain. */
@@ -157,13 +171,17 @@ export function findPendingEntries(
   maxCount: number,
 ): readonly PendingEntry[] {
   const found: PendingEntry[] = [];
-  if (maxCount > 0) for (const entry of stream.searchPending(group, filter)) if (found.push(entry) >= maxCount) break;
+  if (maxCount <= 0) return found;
+  for (const entry of stream.searchPending(group, filter)) {
+    found.push(entry);
+    if (found.length >= maxCount) break;
+  }
   return found;
 }
 
-function acknowledge([, key, name, ...ids]: Arguments, entries: Entries): RespReply {
+function acknowledge([, key, groupName, ...ids]: Arguments, entries: Entries): RespReply {
   const stream = Stream.find(entries, key!);
-  const group = stream?.group(name!);
+  const group = stream?.group(groupName!);
   if (!stream || !group) return 0;
   const found = distinctIds(ids).flatMap((id) => stream.pendingEntry(group, id) ?? []);
   for (const entry of found) stream.removePending(group, entry);
@@ -171,7 +189,8 @@ function acknowledge([, key, name, ...ids]: Arguments, entries: Entries): RespRe
   return found.length;
 }
 
-function listPending([, key, name, ...options]: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): RespReply {
+/** Implements `XPENDING key group [[IDLE min-idle-time] start end count [consumer]]`. */
+function listPending([, key, groupName, ...options]: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): RespReply {
   let minIdleMs = 0;
   let rest = options;
   if (keywordOf(options[0]) === 'IDLE') {
@@ -180,13 +199,13 @@ function listPending([, key, name, ...options]: Arguments, entries: Pick<Entries
     rest = options.slice(2);
   }
   if (options.length > 6 || (rest.length > 0 && rest.length < 3)) throw syntaxError();
-  const [start, end, maxCount, consumer] = rest;
+  const [start, end, countArgument, consumer] = rest;
   const [from, to] = start ? parseIdRange(start, end!) : [0n, maxStreamId];
-  const count = maxCount ? Math.max(0, Number(requireInteger(maxCount))) : 0;
-  const [stream, group] = requireGroup(entries, key!, name!);
+  const maxCount = countArgument ? Math.max(0, Number(requireInteger(countArgument))) : 0;
+  const [stream, group] = requireGroup(entries, key!, groupName!);
   if (!start) return summarizePending(stream, group);
   const untilMs = minIdleMs > 0 ? entries.nowMs - minIdleMs : undefined;
-  return findPendingEntries(stream, group, { from, to, consumer, untilMs }, count).map((entry) => [
+  return findPendingEntries(stream, group, { from, to, consumer, untilMs }, maxCount).map((entry) => [
     utf8(idText(entry.id)),
     entry.consumer,
     Math.max(0, entries.nowMs - entry.deliveredMs),
@@ -194,10 +213,13 @@ function listPending([, key, name, ...options]: Arguments, entries: Pick<Entries
   ]);
 }
 
+/**
+ * Builds XPENDING's summary: the number of pending entries, their lowest and highest IDs, and each consumer's count.
+ */
 function summarizePending(stream: Stream, group: Group): RespReply {
   const [first] = stream.pending(group, 0n, maxStreamId, 1);
   if (!first) return [0, undefined, undefined, nullArray];
-  const consumers = stream.pendingCountsByConsumer(group).map(([name, count]) => [name, utf8(`${count}`)]);
+  const consumers = stream.pendingCountsByConsumer(group).map(([consumer, count]) => [consumer, utf8(`${count}`)]);
   return [stream.pendingCount(group), utf8(idText(first.id)), utf8(idText(stream.lastPendingId(group)!)), consumers];
 }
 

@@ -10,7 +10,7 @@ import { idText, maxStreamId, type StreamId } from './stream-ids.js';
 import type { Group, PendingEntry } from './stream-items.js';
 import { entryReply } from './streams.js';
 
-/** Redis keeps about this many entries in a node of its tree. */
+/** Redis keeps about this many entries in a node of its radix tree. We have no such tree, so we report estimates. */
 const entriesPerNode = 100;
 /** The number of entries and pending entries that FULL returns by default. */
 const defaultFullCount = 10;
@@ -18,24 +18,25 @@ const defaultFullCount = 10;
 const idReply = (id: StreamId): Uint8Array => utf8(idText(id));
 
 /** The number of entries that a group has not read yet. Undefined if it is unknown. */
-function lagOf(stream: Stream, { lastId: last, read }: Group): number | undefined {
+function lagOf(stream: Stream, { lastId, read }: Group): number | undefined {
   const { added, highestDeletedId } = stream.metadata;
   const [first] = stream.entries(0n, maxStreamId, { maxCount: 1 });
   if (!first) return 0;
   // The group has all remaining entries ahead of it, whatever its counter says.
-  if (last < first.id && highestDeletedId < first.id) return stream.length;
-  const entriesRead = read !== undefined && !hasGapAfter(stream, last) ? read : entriesReadAt(stream, last);
+  if (lastId < first.id && highestDeletedId < first.id) return stream.length;
+  const entriesRead = read !== undefined && !hasGapAfter(stream, lastId) ? read : entriesReadAt(stream, lastId);
   return entriesRead === undefined ? undefined : added - entriesRead;
 }
 
+/** Returns the fields that XINFO STREAM reports both with and without FULL. */
 function describeStream(stream: Stream): [RespReply, RespReply][] {
   const { length, metadata } = stream;
-  const nodes = Math.ceil(length / entriesPerNode);
+  const nodeCount = Math.ceil(length / entriesPerNode);
   const [first] = stream.entries(0n, maxStreamId, { maxCount: 1 });
   return [
     ['length', length],
-    ['radix-tree-keys', nodes],
-    ['radix-tree-nodes', nodes + 1],
+    ['radix-tree-keys', nodeCount],
+    ['radix-tree-nodes', nodeCount + 1],
     ['last-generated-id', idReply(metadata.lastId)],
     ['max-deleted-entry-id', idReply(metadata.highestDeletedId)],
     ['entries-added', metadata.added],
@@ -52,7 +53,7 @@ function describeGroup(stream: Stream, group: Group, maxCount: number): RespRepl
     deliveries,
   ];
   const pending = stream.pending(group, 0n, maxStreamId, limit);
-  const countOf = stream.createPendingCounter(group);
+  const countPending = stream.createPendingCounter(group);
   return new RespMap([
     ['name', group.name],
     ['last-delivered-id', idReply(group.lastId)],
@@ -63,7 +64,7 @@ function describeGroup(stream: Stream, group: Group, maxCount: number): RespRepl
     [
       'consumers',
       stream.consumers(group).map(({ name, seenMs, activeMs }) => {
-        const count = countOf(name);
+        const count = countPending(name);
         const consumerPending = findPendingEntries(
           stream,
           group,
@@ -82,41 +83,50 @@ function describeGroup(stream: Stream, group: Group, maxCount: number): RespRepl
   ]);
 }
 
+/** Implements XINFO GROUPS. */
+function listGroups(stream: Stream): RespReply {
+  return stream.groups.map(
+    (group) =>
+      new RespMap([
+        ['name', group.name],
+        ['consumers', stream.consumerCount(group)],
+        ['pending', stream.pendingCount(group)],
+        ['last-delivered-id', idReply(group.lastId)],
+        ['entries-read', group.read],
+        ['lag', lagOf(stream, group)],
+      ]),
+  );
+}
+
+/** Implements XINFO CONSUMERS. `inactive` is -1 for a consumer that has never received an entry. */
+function listConsumers(stream: Stream, group: Group, nowMs: number): RespReply {
+  const countPending = stream.createPendingCounter(group);
+  return stream.consumers(group).map(
+    ({ name, seenMs, activeMs }) =>
+      new RespMap([
+        ['name', name],
+        ['pending', countPending(name)],
+        ['idle', Math.max(0, nowMs - seenMs)],
+        ['inactive', activeMs === undefined ? -1 : Math.max(0, nowMs - activeMs)],
+      ]),
+  );
+}
+
 function runXinfo(args: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): RespReply {
-  const [, , key, argument, ...options] = args;
+  const [, , key, groupOrFull, ...options] = args;
   const subcommand = keywordOf(args[1]);
-  const isFull = subcommand === 'STREAM' && keywordOf(argument) === 'FULL';
+  const isFull = subcommand === 'STREAM' && keywordOf(groupOrFull) === 'FULL';
   const stream = Stream.find(entries, key!);
   if (!stream) throw new RespError('ERR no such key');
-  if (subcommand === 'STREAM' && argument && !isFull) throw subcommandUsageError(args);
+  if (subcommand === 'STREAM' && groupOrFull && !isFull) throw subcommandUsageError(args);
   if (isFull && options.length > 0 && (options.length !== 2 || keywordOf(options[0]) !== 'COUNT'))
     throw subcommandUsageError(args);
   const maxCount = options[1] ? Math.max(0, Number(requireInteger(options[1]))) : defaultFullCount;
-  if (subcommand === 'GROUPS')
-    return stream.groups.map(
-      (group) =>
-        new RespMap([
-          ['name', group.name],
-          ['consumers', stream.consumerCount(group)],
-          ['pending', stream.pendingCount(group)],
-          ['last-delivered-id', idReply(group.lastId)],
-          ['entries-read', group.read],
-          ['lag', lagOf(stream, group)],
-        ]),
-    );
+  if (subcommand === 'GROUPS') return listGroups(stream);
   if (subcommand === 'CONSUMERS') {
-    const group = stream.group(argument!);
-    if (!group) throw missingGroupError(key!, argument!);
-    const countOf = stream.createPendingCounter(group);
-    return stream.consumers(group).map(
-      ({ name, seenMs, activeMs }) =>
-        new RespMap([
-          ['name', name],
-          ['pending', countOf(name)],
-          ['idle', Math.max(0, entries.nowMs - seenMs)],
-          ['inactive', activeMs === undefined ? -1 : Math.max(0, entries.nowMs - activeMs)],
-        ]),
-    );
+    const group = stream.group(groupOrFull!);
+    if (!group) throw missingGroupError(key!, groupOrFull!);
+    return listConsumers(stream, group, entries.nowMs);
   }
   const summary = describeStream(stream);
   if (isFull) {
@@ -125,12 +135,12 @@ function runXinfo(args: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): Re
     return new RespMap([...summary, ['entries', streamEntries.map(entryReply)], ['groups', groups]]);
   }
   const [first] = stream.entries(0n, maxStreamId, { maxCount: 1 });
-  const [last] = stream.entries(0n, maxStreamId, { maxCount: 1, isReverse: true });
+  const [lastEntry] = stream.entries(0n, maxStreamId, { maxCount: 1, isReverse: true });
   return new RespMap([
     ...summary,
     ['groups', stream.groupCount],
     ['first-entry', first && entryReply(first)],
-    ['last-entry', last && entryReply(last)],
+    ['last-entry', lastEntry && entryReply(lastEntry)],
   ]);
 }
 

@@ -64,9 +64,12 @@ export function updateCommand(key: Uint8Array, update: Update, condition?: Condi
   return { type: CommandType.update, key, update, condition, session: undefined, idempotency: undefined };
 }
 
-/** Whether SET has one of these options. Each must have at most four letters. */
-function hasOption(args: Arguments, ...options: readonly string[]): boolean {
-  for (let at = 3; at < args.length; at++)
+/** The index of SET's first option, after the key and value. */
+const firstSetOptionAt = 3;
+
+/** Whether SET has one of these options. Each must have at most four letters, as longer arguments are not decoded. */
+function hasSetOption(args: Arguments, ...options: readonly string[]): boolean {
+  for (let at = firstSetOptionAt; at < args.length; at++)
     if (args[at]!.length <= 4 && options.includes(keywordOf(args[at]))) return true;
   return false;
 }
@@ -76,14 +79,13 @@ function hasOption(args: Arguments, ...options: readonly string[]): boolean {
  * one log command cannot express.
  */
 function setAfterRead(args: Arguments, entries: Entries): RespReply {
-  const { expiry, condition, comparison, wantsOld } = parseSetOptions('set', args, 3, entries.nowMs);
+  const { expiry, condition, comparison, wantsOld } = parseSetOptions('set', args, firstSetOptionAt, entries.nowMs);
   const [, key, value] = args;
   const found = entries.find(key!);
   if ((wantsOld || comparison) && found?.collection) throw wrongType();
   const old = wantsOld || comparison ? found?.value : undefined;
-  const shouldWrite =
-    (!condition || (found === undefined) === (condition === ifAbsent)) &&
-    (!comparison || matchesComparison(comparison, old));
+  const meetsCondition = !condition || (condition === ifAbsent ? found === undefined : found !== undefined);
+  const shouldWrite = meetsCondition && (!comparison || matchesComparison(comparison, old));
   if (shouldWrite) overwriteWithString(entries, key!, value!, expiry);
   if (wantsOld) return old;
   return shouldWrite ? ok : undefined;
@@ -92,14 +94,15 @@ function setAfterRead(args: Arguments, entries: Entries): RespReply {
 /** Overwrites a key of any type with a string. */
 export function overwriteWithString(entries: Entries, key: Uint8Array, value: Uint8Array, expiry: Expiry): void {
   const found = entries.find(key);
-  const time = expiry === keepExpiry && found ? atTime(found.expiresAtMs) : expiry;
+  const newExpiry = expiry === keepExpiry && found ? atTime(found.expiresAtMs) : expiry;
   // Only a plain `set` can replace a collection, and it cannot carry an absolute expiry time.
-  const needsTwoWrites = found?.collection !== undefined && time.type === ExpiryType.at;
-  throwIfRejected(entries.apply(setCommand(key, value, needsTwoWrites ? noExpiry : time)));
+  const needsTwoWrites = found?.collection !== undefined && newExpiry.type === ExpiryType.at;
+  throwIfRejected(entries.apply(setCommand(key, value, needsTwoWrites ? noExpiry : newExpiry)));
   if (needsTwoWrites)
-    entries.apply(updateCommand(key, { type: UpdateType.expire, expiry: time, only: ExpireOnly.always }));
+    entries.apply(updateCommand(key, { type: UpdateType.expire, expiry: newExpiry, only: ExpireOnly.always }));
 }
 
+/** Returns OK, or a null reply if the write's condition failed. Throws a `RespError` if the write was rejected. */
 export function okIfWritten(reply: Reply | undefined): RespReply {
   return !reply || checkAccepted(reply).type === ReplyType.ok ? ok : undefined;
 }
@@ -147,8 +150,8 @@ function defineSetWithTtl(name: string, summary: string, unit: 'EX' | 'PX'): Def
     summary,
     toCommand: ([, key, time, value], { nowMs }) => setCommand(key!, value!, parseExpiry(name, unit, time!, nowMs)),
     toReply: okIfWritten,
-    replaceCollection: ([first, key, time, value], entries) =>
-      setAfterRead([first!, key!, value!, utf8(unit), time!], entries),
+    replaceCollection: ([commandName, key, time, value], entries) =>
+      setAfterRead([commandName!, key!, value!, utf8(unit), time!], entries),
   };
 }
 
@@ -215,16 +218,18 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     flags: 'write denyoom',
     summary: 'Sets the value of a key.',
     toCommand: (args, entries) => {
-      if (args.length === 3) return setCommand(args[1]!, args[2]!);
-      const { expiry, condition, wantsOld } = parseSetOptions('set', args, 3, entries.nowMs);
+      if (args.length === firstSetOptionAt) return setCommand(args[1]!, args[2]!);
+      const { expiry, condition, wantsOld } = parseSetOptions('set', args, firstSetOptionAt, entries.nowMs);
       const [, key, value] = args;
       if (!wantsOld) return setCommand(key!, value!, expiry, condition);
       return updateCommand(key!, { type: UpdateType.replace, value: value!, flags: 0, expiry }, condition);
     },
-    toReply: (reply, args) => (hasOption(args, 'GET') ? checkAccepted(reply).value : okIfWritten(reply)),
+    toReply: (reply, args) => (hasSetOption(args, 'GET') ? checkAccepted(reply).value : okIfWritten(reply)),
     // These options need a read: the log cannot compare values, or return the old value when a condition fails.
     fallbackFor: (args) =>
-      hasOption(args, 'IFEQ', 'IFNE') || (hasOption(args, 'GET') && hasOption(args, 'NX')) ? setAfterRead : undefined,
+      hasSetOption(args, 'IFEQ', 'IFNE') || (hasSetOption(args, 'GET') && hasSetOption(args, 'NX'))
+        ? setAfterRead
+        : undefined,
     replaceCollection: setAfterRead,
   },
   {
@@ -262,9 +267,10 @@ export const stringCommands: readonly RespCommand[] = define('string', [
       const option = keywordOf(args[2]);
       const isPersist = option === 'PERSIST';
       // An option may be repeated, and the last one wins.
-      for (let at = 2; at < args.length; at += isPersist ? 1 : 2)
-        if (keywordOf(args[at]) !== option || !(isPersist || (isExpiryWord(option) && args[at + 1])))
-          throw syntaxError();
+      for (let at = 2; at < args.length; at += isPersist ? 1 : 2) {
+        const isValid = isPersist || (isExpiryWord(option) && at + 1 < args.length);
+        if (keywordOf(args[at]) !== option || !isValid) throw syntaxError();
+      }
       const value = valueToSend(entries.find(args[1]!));
       // As in Redis, the time is only checked if the key exists.
       if (!value || args.length === 2) return value;

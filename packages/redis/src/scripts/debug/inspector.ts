@@ -2,7 +2,11 @@
  * The Lua 5.1 part of the debugger. It is loaded before each run of a debugged script, and returns the function that
  * `LuaMachine`'s hook calls. That function executes requests from `Replay`, each a list of a name and arguments.
  *
- * `redis.debug` and `eval` run again in every replay. They must use the same memory each time, so they ignore `maxlen`.
+ * `ask(name, text)` calls `Replay.callFunction`: `request` fetches the next request, `quote` escapes a string,
+ * `breakpoint` pauses before the next line, and `say`, `value`, `debug` and `source` each add a line of output.
+ *
+ * `redis.debug` and `eval` run again in every replay. They must use the same memory each time, so they ignore `maxlen`
+ * and format up to `repeatedBytes` instead.
  */
 export const inspector: Uint8Array = Buffer.from(`
 local ask, loaded = ...

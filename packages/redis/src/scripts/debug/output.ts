@@ -68,13 +68,14 @@ export class DebugOutput {
     this.add("<hint> This value was truncated. Use 'maxlen 0' to show complete values.");
   }
 
-  /** Adds the source lines within `distance` of line `around`. `currentLine` is the next line to run. */
-  addSource(around: number, distance: number, currentLine: number): void {
-    const last = Math.min(around + distance, this.#view.lines.length);
-    for (let line = Math.max(1, around - distance); line <= last && !this.#isFull; line++)
+  /** Adds the source lines within `distance` of line `centerLine`. `currentLine` is the next line to run. */
+  addSource(centerLine: number, distance: number, currentLine: number): void {
+    const last = Math.min(centerLine + distance, this.#view.lines.length);
+    for (let line = Math.max(1, centerLine - distance); line <= last && !this.#isFull; line++)
       this.add(this.sourceLine(line, currentLine));
   }
 
+  /** Formats a numbered source line. `->` marks the current line, and `#` a breakpoint. */
   sourceLine(line: number, currentLine: number): string {
     const { breakpoints, lines } = this.#view;
     const marks = `${line === currentLine ? '->' : '  '}${breakpoints.has(line) ? '#' : ' '}`;
@@ -84,8 +85,8 @@ export class DebugOutput {
   /** Adds a command that the script called, and its reply. */
   addCall(args: Arguments, reply: RespReply, version: RespVersion): void {
     if (this.#isFull) return;
-    const more = args.length > maxShownArguments ? ` ... (${args.length - maxShownArguments} more)` : '';
-    this.add(`<redis> ${args.slice(0, maxShownArguments).map(nameOf).join(' ')}${more}`);
+    const omissionNote = args.length > maxShownArguments ? ` ... (${args.length - maxShownArguments} more)` : '';
+    this.add(`<redis> ${args.slice(0, maxShownArguments).map(nameOf).join(' ')}${omissionNote}`);
     if (reply instanceof RespError) {
       // As in Redis, a command that was not started has no reply.
       const isRefused = reply instanceof RefusedCallError;
@@ -115,31 +116,34 @@ function formatReply(reply: RespReply, version: RespVersion, maxBytes: number): 
   const bytes = Buffer.concat(writer.take());
   let at = 0;
   let text = '';
-  const addNext = (): void => {
+  const appendNextElement = (): void => {
     const line = bytes.subarray(at, bytes.indexOf('\r\n', at));
     at += line.length + 2;
     const kind = String.fromCharCode(line[0]!);
     const rest = nameOf(line.subarray(1));
     const count = Number(rest);
-    const around = brackets[kind];
+    const delimiters = brackets[kind];
     if (kind === ':' || kind === '(') text += rest;
     else if (kind === ',') text += `(double) ${rest}`;
     else if (kind === '#') text += rest === 't' ? '#true' : '#false';
     else if (kind === '_') text += '(null)';
     else if (kind === '+' || kind === '-') text += quote(line);
     else if (count < 0) text += 'NULL';
-    else if (around) {
-      text += around[0];
-      for (let item = 0; item < (kind === '%' ? 2 * count : count) && text.length <= maxBytes; item++) {
-        if (item > 0) text += kind === '%' && item % 2 === 1 ? ' => ' : ',';
-        addNext();
+    else if (delimiters) {
+      const isMap = kind === '%';
+      const elementCount = isMap ? 2 * count : count;
+      text += delimiters[0];
+      for (let item = 0; item < elementCount && text.length <= maxBytes; item++) {
+        if (item > 0) text += isMap && item % 2 === 1 ? ' => ' : ',';
+        appendNextElement();
       }
-      text += around[1];
+      text += delimiters[1];
     } else {
+      // A bulk string: `count` bytes, followed by CRLF.
       text += quote(bytes.subarray(at, at + Math.min(count, maxBytes)));
       at += count + 2;
     }
   };
-  addNext();
+  appendNextElement();
   return text;
 }

@@ -22,6 +22,7 @@ export interface RecordedCall {
 
 /** Everything needed to replay a script up to the point where it paused. Holds no references to the store's memory. */
 export class Recording {
+  /** Seeds `math.random`, so that every replay gets the same numbers. */
   readonly seed: number = randomInt(2 ** 31 - 1);
   readonly calls: RecordedCall[] = [];
   /** The debugger requests that can affect the script, keyed by the `position` at which they ran. */
@@ -32,17 +33,19 @@ export class Recording {
   line = 0;
   /** Whether another client has changed a key since the script used it. */
   isOutdated = false;
+  /** The estimated memory usage. Callers that append to `calls` must increase it. */
   bytes = 0;
   /** The state of each key when the script first used it. */
   readonly #checks = new Map<string, Check>();
 
+  /** The conditions that detect changes by other clients. Empty once a change was detected, so it is reported once. */
   get checks(): readonly Check[] {
     return this.isOutdated ? [] : [...this.#checks.values()];
   }
 
-  /** Throws a `DcacheError` if another `bytes` would exceed the memory limit. */
-  checkCapacity(bytes: number): void {
-    if (this.bytes + bytes > maxBytes)
+  /** Throws a `DcacheError` if the recording, plus any `extraBytes`, exceeds the memory limit. */
+  checkCapacity(extraBytes = 0): void {
+    if (this.bytes + extraBytes > maxBytes)
       throw new DcacheError(
         'too-large',
         `the script exceeded the debugger's memory limit of ${maxBytes} bytes; nothing was done`,
@@ -54,6 +57,7 @@ export class Recording {
       const name = nameOf(key);
       if (this.#checks.has(name)) continue;
       this.#checks.set(name, { key: new Uint8Array(key), condition });
+      // The key is held twice: as a string and as bytes.
       this.bytes += 2 * (key.length + overheadBytes);
     }
   }
@@ -67,7 +71,7 @@ export class Recording {
   /** Copies arguments and counts their memory. The originals could keep a much larger buffer alive. */
   retainCopy(args: Arguments): Arguments {
     for (const arg of args) this.bytes += arg.length + overheadBytes;
-    this.checkCapacity(0);
+    this.checkCapacity();
     return args.map((arg) => new Uint8Array(arg));
   }
 }

@@ -59,8 +59,8 @@ export class Replay implements LuaHost, LuaDebugger {
   #isResp3 = false;
   #hasCalledBreakpoint = false;
   /** The number of recorded calls replayed so far, and the number of requests replayed at this position. */
-  #replayedCalls = 0;
-  #replayedRequests = 0;
+  #replayedCallCount = 0;
+  #replayedRequestCount = 0;
 
   constructor(target: DebugTarget, goal: Goal, entries: Entries) {
     this.#target = target;
@@ -94,7 +94,7 @@ export class Replay implements LuaHost, LuaDebugger {
       if (this.reason) throw stopSignal;
       return false;
     }
-    this.#replayedRequests = 0;
+    this.#replayedRequestCount = 0;
     if (recording.requests.has(this.position)) return true;
     if (this.position < recording.position) return false;
     // This is where the script last paused. `step` and `continue` resume it, whereas a request needs the inspector.
@@ -105,12 +105,12 @@ export class Replay implements LuaHost, LuaDebugger {
   /** Replays a command's recorded result, or runs and records a new command. Returns whether the reply is an error. */
   call(args: Arguments, result: LuaWriter): boolean {
     const { table, recording } = this.#target;
-    const recorded = recording.calls[this.#replayedCalls];
+    const recorded = recording.calls[this.#replayedCallCount];
     // SELECT and PUBLISH change no entries. They run each time, so that the last run has their effects.
     const runsOnEveryReplay = table().lookup(args[0]!)?.kind === 'session';
     if (recorded) {
-      this.#replayedCalls++;
-      if (runsOnEveryReplay) this.#runCommand(args, this.messages, []);
+      this.#replayedCallCount++;
+      if (runsOnEveryReplay) this.#runCommand(args, this.messages);
       applyWrites(recorded, this.#entries);
       result.encoded(recorded.reply);
       return recorded.isError;
@@ -124,11 +124,13 @@ export class Replay implements LuaHost, LuaDebugger {
     const isError = reply instanceof RespError;
     this.calls.push({ reply: result.buffer.slice(0, result.length), isError, writes });
     const goal = this.#goal;
-    if (typeof goal === 'string' ? goal === 'step' : nameOf(goal[0]!) === 'redis')
-      this.output.addCall(args, reply, this.#isResp3 ? 3 : 2);
+    // Show the call if the user is stepping, or has made it with the debugger's `redis` command.
+    const showsCall = typeof goal === 'string' ? goal === 'step' : nameOf(goal[0]!) === 'redis';
+    if (showsCall) this.output.addCall(args, reply, this.#isResp3 ? 3 : 2);
     return isError;
   }
 
+  /** Implements the host functions that the script and `inspector` call. */
   callFunction(name: string, args: Arguments, result: LuaWriter): void {
     const { table, script } = this.#target;
     if (name === 'request') writeReply(result, this.#nextRequest());
@@ -136,7 +138,10 @@ export class Replay implements LuaHost, LuaDebugger {
     else if (name === 'quote') writeReply(result, quote(args[0]!));
     else if (this.#handleWithoutResult(name, args[0] ? nameOf(args[0]) : '')) writeReply(result, undefined);
     else {
-      const defer = (report: () => void): void => void (this.#isLive && this.reports.push(report));
+      const defer = (report: () => void): void => {
+        // An earlier run has already reported the replayed part.
+        if (this.#isLive) this.reports.push(report);
+      };
       callHostFunction(name, args, result, script.source, { ...this.#entries, defer });
     }
   }
@@ -154,19 +159,21 @@ export class Replay implements LuaHost, LuaDebugger {
     return true;
   }
 
-  /** Returns the inspector's next request, or undefined to resume the script. */
+  /**
+   * Advances to the inspector's next request: first the recorded ones, then this run's goal, which makes the run live.
+   * Returns undefined to resume the script. Throws `stopSignal` once the goal has been executed.
+   */
   #nextRequest(): Arguments | undefined {
-    // This run's request has completed, so stop here.
     if (this.#isLive) throw stopSignal;
     const { position, requests } = this.#target.recording;
-    const recorded = requests.get(this.position)?.[this.#replayedRequests++];
+    const recorded = requests.get(this.position)?.[this.#replayedRequestCount++];
     if (recorded || this.position < position) return recorded;
     this.#isLive = true;
     return typeof this.#goal === 'string' ? undefined : this.#goal;
   }
 
   /** Runs a command, appending its side effects to `effects` and its encoded writes to `writes`. */
-  #runCommand(args: Arguments, effects: (() => void)[], writes: Uint8Array[]): RespReply {
+  #runCommand(args: Arguments, effects: (() => void)[], writes: Uint8Array[] = []): RespReply {
     const { table, script } = this.#target;
     const entries: Entries = {
       ...this.#entries,

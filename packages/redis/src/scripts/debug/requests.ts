@@ -5,8 +5,10 @@ import type { Goal } from './replay.js';
 
 /** The number of lines that `list` shows before and after a line. */
 const listDistance = 5;
+/** The number of lines shown before and after a new breakpoint. */
+const breakpointDistance = 1;
 /** The smallest value of `maxlen`, as in Redis. */
-const minLength = 60;
+const minTruncationLength = 60;
 
 const help = `Debugger commands. You can abbreviate each to its first letter.
 step, next            Runs one line.
@@ -40,8 +42,8 @@ export function interpret(
 ): Goal | 'abort' | undefined {
   const [rawName = '', ...words] = args.map(nameOf);
   const name = commandNames.find((candidate) => [candidate, candidate[0]].includes(rawName.toLowerCase()));
-  const request = (...parts: readonly string[]): Arguments => parts.map((part) => Buffer.from(part, 'latin1'));
-  const [first, second] = words.slice(0, 2).map((word) => Number.parseInt(word, 10) || 0);
+  const toRequest = (...parts: readonly string[]): Arguments => parts.map((part) => Buffer.from(part, 'latin1'));
+  const [firstNumber, secondNumber] = words.slice(0, 2).map((word) => Number.parseInt(word, 10) || 0);
   switch (name) {
     case 'step':
     case 'next':
@@ -50,13 +52,13 @@ export function interpret(
     case 'abort':
       return name;
     case 'print':
-      return request(words.length === 1 ? 'variable' : 'locals', String(output.valueBytes), words[0] ?? '');
+      return toRequest(words.length === 1 ? 'variable' : 'locals', String(output.valueBytes), words[0] ?? '');
     case 'trace':
-      return request(name);
+      return toRequest(name);
     case 'eval':
-      return request(name, words.join(' '));
+      return toRequest(name, words.join(' '));
     case 'list':
-      output.addSource(first || currentLine, second ?? listDistance, currentLine);
+      output.addSource(firstNumber || currentLine, secondNumber ?? listDistance, currentLine);
       break;
     case 'whole':
       output.addSource(1, view.lines.length, currentLine);
@@ -66,14 +68,14 @@ export function interpret(
       for (const word of words) changeBreakpoint(word, view, currentLine, output);
       break;
     case 'maxlen':
-      if (first !== undefined) view.maxLength = first <= 0 ? 0 : Math.max(first, minLength);
+      if (firstNumber !== undefined) view.maxLength = firstNumber <= 0 ? 0 : Math.max(firstNumber, minTruncationLength);
       output.add(`<value> replies are ${view.maxLength ? `truncated at ${view.maxLength} bytes` : 'unlimited'}.`);
       break;
     case 'help':
       for (const line of help.split('\n')) output.add(line);
       break;
     default:
-      if (name === 'redis' && words.length > 0) return [...request(name), ...args.slice(1)];
+      if (name === 'redis' && words.length > 0) return [...toRequest(name), ...args.slice(1)];
       output.add('<error> Unknown Redis Lua debugger command or wrong number of arguments.');
   }
   return undefined;
@@ -82,9 +84,10 @@ export function interpret(
 function listBreakpoints({ breakpoints }: SourceView, currentLine: number, output: DebugOutput): void {
   const { size } = breakpoints;
   output.add(size === 0 ? "No breakpoints set. Use 'b <line>' to add one." : `${size} breakpoints set:`);
-  for (const line of breakpoints) output.addSource(line, 0, currentLine);
+  for (const line of breakpoints) output.add(output.sourceLine(line, currentLine));
 }
 
+/** Handles one argument of `break`: a line number adds a breakpoint, its negative removes it, and 0 removes all. */
 function changeBreakpoint(
   word: string,
   { breakpoints, lines }: SourceView,
@@ -101,6 +104,6 @@ function changeBreakpoint(
     output.add('All breakpoints removed.');
   } else {
     breakpoints.add(line);
-    output.addSource(line, 1, currentLine);
+    output.addSource(line, breakpointDistance, currentLine);
   }
 }

@@ -19,9 +19,11 @@ import { applyWrites, Recording } from './recording.js';
 import { type DebugTarget, type Goal, Replay } from './replay.js';
 import { interpret } from './requests.js';
 
+/** The index of EVAL's first key, after the command name, the script and `numkeys`. */
+const firstKeyAt = 3;
 /** The estimated memory cost of one source line, including a breakpoint. */
 const lineBytes = 64;
-/** Reports a conflict. The debugger detects conflicts itself, because each run changes only its own overlay. */
+/** Runs write only to a private overlay of the store and lock nothing, so other clients can change the same keys. */
 const conflictMessage = 'another client has changed a key that the script has used';
 
 /**
@@ -31,15 +33,16 @@ const conflictMessage = 'another client has changed a key that the script has us
 export class DebugSession {
   readonly #client: RespClient;
   readonly #isSync: boolean;
-  readonly #table: GetCommandTable;
+  readonly #getTable: GetCommandTable;
+  /** The session's share of the node's client memory, which the node may revoke. */
   readonly #memory: Share;
   #target: DebugTarget | undefined;
 
   /** If `isSync` is set, the script's writes are applied when it finishes. */
-  constructor(client: RespClient, isSync: boolean, table: GetCommandTable) {
+  constructor(client: RespClient, isSync: boolean, getTable: GetCommandTable) {
     this.#client = client;
     this.#isSync = isSync;
-    this.#table = table;
+    this.#getTable = getTable;
     this.#memory = client.server.resources.requests.open(() => {
       client.push(
         new RespError(
@@ -58,7 +61,7 @@ export class DebugSession {
   begin(rawArgs: Arguments, isReadOnly: boolean): Promise<RespReply> {
     return this.#respond(() => {
       const { server, database } = this.#client;
-      const end = 3 + parseKeyCount(rawArgs);
+      const keysEnd = firstKeyAt + parseKeyCount(rawArgs);
       const recording = new Recording();
       const args = recording.retainCopy(rawArgs);
       const source = server.scripts.findOrParse(args[1]!);
@@ -67,8 +70,8 @@ export class DebugSession {
         : { isReadOnly, mayExceed: false };
       const view = new SourceView(source.text);
       recording.bytes += source.text.length + view.lines.length * lineBytes;
-      const script = { source, keys: args.slice(3, end), args: args.slice(end), permissions };
-      this.#target = { script, database, table: this.#table, recording, view };
+      const script = { source, keys: args.slice(firstKeyAt, keysEnd), args: args.slice(keysEnd), permissions };
+      this.#target = { script, database, table: this.#getTable, recording, view };
       return this.#advance('step');
     });
   }
@@ -108,7 +111,7 @@ export class DebugSession {
 
   /** Resumes the script until its next stop. If it finishes or fails instead, this also ends the session. */
   async #advance(goal: Goal): Promise<RespReply> {
-    const { replay, error } = await this.#run(goal);
+    const { replay, error } = await this.#replayAndRecord(goal);
     const { output, line, end } = replay;
     if (error) {
       if (line > 0) output.add(`<error> The script was terminated at line ${line}.`);
@@ -120,12 +123,12 @@ export class DebugSession {
 
   /** Runs an inspector request. If it exceeds a limit, it has no effect and the session continues. */
   async #inspect(request: Arguments): Promise<RespReply> {
-    const { replay, error } = await this.#run(request);
+    const { replay, error } = await this.#replayAndRecord(request);
     return error ? replay.output.toReply(`<error> ${error.message}`) : replay.output.toReply();
   }
 
   /** Replays the script, and adds any progress to the recording unless the run fails. */
-  async #run(goal: Goal): Promise<{ readonly replay: Replay; readonly error?: RespError }> {
+  async #replayAndRecord(goal: Goal): Promise<{ readonly replay: Replay; readonly error?: RespError }> {
     const target = this.#target!;
     const { recording } = target;
     const run = (entries: Entries, overlay: Overlay): { replay: Replay; error?: RespError; overlay: Overlay } => {
@@ -138,7 +141,7 @@ export class DebugSession {
       }
     };
     const { server } = this.#client;
-    const [isCurrent, result] = await server.cache.readStore(
+    const [areKeysUnchanged, result] = await server.cache.readStore(
       {},
       (find) =>
         [
@@ -146,25 +149,34 @@ export class DebugSession {
           runOnOverlay(server, find, server.cache.nowMs(), { defer: () => {} }, run),
         ] as const,
     );
-    if (!isCurrent) recording.isOutdated = true;
     const { replay, overlay } = result;
-    const effect = this.#isSync ? 'Its writes will not be applied.' : 'Its next commands see the change.';
-    if (!isCurrent) replay.output.add(`<hint> Meanwhile, ${conflictMessage}. ${effect}`);
+    if (!areKeysUnchanged) {
+      recording.isOutdated = true;
+      const effect = this.#isSync ? 'Its writes will not be applied.' : 'Its next commands see the change.';
+      replay.output.add(`<hint> Meanwhile, ${conflictMessage}. ${effect}`);
+    }
     if (result.error) return result;
+    this.#record(goal, replay, overlay);
+    for (const report of replay.reports) report();
+    return result;
+  }
+
+  /** Adds a successful run to the recording, and reserves memory for it. Throws if there is not enough. */
+  #record(goal: Goal, replay: Replay, overlay: Overlay): void {
+    const { recording } = this.#target!;
     recording.addChecks(overlay.checks);
     for (const call of replay.calls) recording.calls.push(call);
     recording.bytes += replay.bytes;
+    // Only these requests can affect the script, so later runs must repeat them.
     if (typeof goal !== 'string' && ['eval', 'redis'].includes(nameOf(goal[0]!))) recording.addRequest(goal);
     recording.position = replay.position;
     recording.line = replay.line;
-    // The new bytes have already been added, so check the recording as it is.
-    recording.checkCapacity(0);
-    if (recording.bytes > this.#memory.bytes && !this.#memory.take(recording.bytes - this.#memory.bytes))
+    recording.checkCapacity();
+    const missingBytes = recording.bytes - this.#memory.bytes;
+    if (missingBytes > 0 && !this.#memory.take(missingBytes))
       throw new RespError(
         `BUSY other clients need the memory that the debugger is using (${settingName('client-memory')}); nothing was done`,
       );
-    for (const report of replay.reports) report();
-    return result;
   }
 
   /** In SYNC mode, applies a finished script's writes, provided that its keys have not changed. */
@@ -181,7 +193,10 @@ export class DebugSession {
     };
     const prepare = (find: Find): Command => runOnOverlay(server, find, cache.nowMs(), { defer: () => {} }, write);
     const reply = isOutdated ? undefined : await cache.write(await cache.readStore({}, prepare));
-    for (const result of reply ? [reply, ...(reply.results?.filter(isRefused) ?? [])] : []) throwIfRejected(result);
+    if (reply) {
+      throwIfRejected(reply);
+      for (const result of reply.results ?? []) if (isRefused(result)) throwIfRejected(result);
+    }
     if (reply?.type !== ReplyType.ok) throw new RespError(`ERR ${conflictMessage}; nothing was done`);
     for (const message of messages) message();
   }
