@@ -6,6 +6,8 @@ type Family = 'IPv4' | 'IPv6';
 /** Names of the bridge interfaces that container runtimes and hypervisors create. */
 const bridgeNamePattern = /^(docker|br-|virbr|lx[cd]br|podman|cni|bridge\d|vmnet|vboxnet)/;
 
+const isLinkLocalIpv4 = (address: string): boolean => address.startsWith('169.254.');
+
 export interface InterfaceAddress {
   /** The name of the network interface. */
   readonly name?: string;
@@ -24,12 +26,12 @@ export interface InterfaceAddress {
  */
 export function announcedAddress(
   preferredFamily?: Family,
-  addresses: readonly InterfaceAddress[] = interfaceAddresses(),
+  addresses: readonly InterfaceAddress[] = readInterfaceAddresses(),
 ): string | undefined {
   // Sort keys, most significant first. The lower value, or false, wins.
   const sortKeys: ((candidate: InterfaceAddress) => number | boolean)[] = [
-    ({ address }) => address.startsWith('169.254.'),
-    ({ family }) => family !== (preferredFamily ?? family),
+    ({ address }) => isLinkLocalIpv4(address),
+    ({ family }) => preferredFamily !== undefined && family !== preferredFamily,
     ({ routeMetric }) => routeMetric === undefined,
     ({ family }) => family === 'IPv6',
     ({ routeMetric }) => routeMetric ?? 0,
@@ -52,12 +54,12 @@ export function announcedAddress(
  */
 export function otherAddresses(
   currentAddress: string,
-  addresses: readonly InterfaceAddress[] = interfaceAddresses(),
+  addresses: readonly InterfaceAddress[] = readInterfaceAddresses(),
 ): string[] {
   const announcedInterface = addresses.find(({ address }) => address === currentAddress);
   // Accept IPv4 addresses unless they are link-local, and only unique local IPv6 addresses (fc00::/7).
   const isStable = ({ address, family }: InterfaceAddress): boolean =>
-    family === 'IPv4' ? !address.startsWith('169.254.') : /^f[cd]..:/i.test(address);
+    family === 'IPv4' ? !isLinkLocalIpv4(address) : /^f[cd]..:/i.test(address);
   return addresses
     .filter(({ name = '' }) => !bridgeNamePattern.test(name))
     .filter(
@@ -68,7 +70,7 @@ export function otherAddresses(
     .map(({ address }) => address);
 }
 
-function interfaceAddresses(): InterfaceAddress[] {
+function readInterfaceAddresses(): InterfaceAddress[] {
   const routes = { IPv4: defaultRoutes(readRouteTable('route')), IPv6: defaultRoutes(readRouteTable('ipv6_route')) };
   return Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) =>
     addresses

@@ -37,12 +37,12 @@ export interface ConflictVoteSetup {
 /** A known conflict is logged again after this time, in milliseconds. */
 const relogIntervalMs = 300_000;
 /** The maximum number of logged conflicts to remember. */
-const maxLogged = 64;
+const maxLoggedConflicts = 64;
 /**
  * How long all members may take to notice a dead member, in milliseconds. A member that restarted at a new address
  * keeps repeating the vote for this long, because the others still know its old address.
  */
-const detectionMs = 60_000;
+const maxFailureDetectionMs = 60_000;
 
 /**
  * Decides which of two live members keeps a name. Each asks the pool which address it has for that name, and gives up
@@ -61,6 +61,7 @@ export class ConflictVote {
     this.#setup = setup;
   }
 
+  /** Logs and reports a conflict, and starts a vote if it concerns this member's name. */
   onConflict(event: Extract<SerfEvent, { type: 'conflict' }>): void {
     const { name, mine, tags } = event;
     const conflict = { name, mine, existing: describeEndpoint(event.existing), other: describeEndpoint(event.other) };
@@ -90,11 +91,15 @@ export class ConflictVote {
     const nowMs = this.#setup.nowMs();
     for (const [loggedKey, atMs] of this.#loggedAtMs)
       if (nowMs - atMs >= relogIntervalMs) this.#loggedAtMs.delete(loggedKey);
-    if (this.#loggedAtMs.has(conflictKey) || this.#loggedAtMs.size >= maxLogged) return false;
+    if (this.#loggedAtMs.has(conflictKey) || this.#loggedAtMs.size >= maxLoggedConflicts) return false;
     this.#loggedAtMs.set(conflictKey, nowMs);
     return true;
   }
 
+  /**
+   * Repeats the vote until this member wins or must give up. A lost vote is not final while the other address is
+   * unreachable, because it may belong to this member's dead predecessor.
+   */
   async #vote(report: ConflictReport, other: Endpoint): Promise<void> {
     const { name } = report;
     const { keepsName, onLost, isReachable, nowMs } = this.#setup;
@@ -104,7 +109,7 @@ export class ConflictVote {
       // Check `keepsName` again, because its result may have changed during the vote.
       if (lossReason === undefined || keepsName(report)) return;
       // The loop needs no delay, because each vote takes a few seconds.
-      if ((await isReachable(other, name)) || nowMs() - startedAtMs >= detectionMs)
+      if ((await isReachable(other, name)) || nowMs() - startedAtMs >= maxFailureDetectionMs)
         return onLost(new SerfError('conflict', lossReason));
     }
   }
@@ -114,24 +119,24 @@ export class ConflictVote {
     const { query, endpoint, logger } = this.#setup;
     const localEndpoint = endpoint();
     const isNewcomer = this.#setup.isNewcomer();
-    let answers = 0;
-    let matching = 0;
+    let voteCount = 0;
+    let votesInFavor = 0;
     for await (const item of query('_serf_conflict', utf8(name))) {
       if (item.type !== 'response') continue;
       try {
         const votedEndpoint = decodeConflictResponse(item.payload);
-        answers++;
-        if (votedEndpoint !== undefined && sameEndpoint(votedEndpoint, localEndpoint)) matching++;
+        voteCount++;
+        if (votedEndpoint !== undefined && sameEndpoint(votedEndpoint, localEndpoint)) votesInFavor++;
       } catch (error) {
         if (!(error instanceof WireError)) throw error;
         logger.warn({ from: item.from, error: error.message }, 'failed to decode a name conflict vote');
       }
     }
-    const hasWon = answers === 0 ? !isNewcomer : matching >= Math.floor(answers / 2) + 1;
+    const hasWon = voteCount === 0 ? !isNewcomer : votesInFavor >= Math.floor(voteCount / 2) + 1;
     if (hasWon) {
-      logger.info({ name, matching, answers }, 'won the name conflict vote; keeping the name');
+      logger.info({ name, matching: votesInFavor, answers: voteCount }, 'won the name conflict vote; keeping the name');
       return undefined;
     }
-    return `another live member is named ${name}, and only ${matching} of ${answers} members associate the name with this member's address`;
+    return `another live member is named ${name}, and only ${votesInFavor} of ${voteCount} members associate the name with this member's address`;
   }
 }

@@ -6,20 +6,20 @@ export function formatAddress(addr: Uint8Array): string {
   const groups: number[] = [];
   for (let i = 0; i < 16; i += 2) groups.push((addr[i]! << 8) | addr[i + 1]!);
   // "::" replaces the longest run of at least two zero groups, and the first one if several are equal (RFC 5952 §4.2).
-  let start = -1;
-  let length = 1;
+  let longestRunAt = -1;
+  let longestRun = 1;
   for (let i = 0; i < 8; i++) {
     let run = 0;
     while (i + run < 8 && groups[i + run] === 0) run++;
-    if (run > length) {
-      start = i;
-      length = run;
+    if (run > longestRun) {
+      longestRunAt = i;
+      longestRun = run;
     }
     if (run > 0) i += run - 1;
   }
   const hex = groups.map((group) => group.toString(16));
-  if (start < 0) return hex.join(':');
-  return `${hex.slice(0, start).join(':')}::${hex.slice(start + length).join(':')}`;
+  if (longestRunAt < 0) return hex.join(':');
+  return `${hex.slice(0, longestRunAt).join(':')}::${hex.slice(longestRunAt + longestRun).join(':')}`;
 }
 
 /** Parses an address to 4 bytes (IPv4) or 16 bytes (IPv6). Undefined if it is invalid. */
@@ -27,12 +27,13 @@ export function parseAddress(text: string): Uint8Array | undefined {
   if (!text.includes(':')) return parseIpv4(text);
   const halves = text.split('::');
   if (halves.length > 2) return undefined;
+  const isCompressed = halves.length === 2;
   const head = parseGroups(halves[0]!);
-  const tail = halves.length === 2 ? parseGroups(halves[1]!) : [];
+  const tail = isCompressed ? parseGroups(halves[1]!) : [];
   if (head === undefined || tail === undefined) return undefined;
-  const missing = 8 - head.length - tail.length;
-  if (halves.length === 2 ? missing < 1 : missing !== 0) return undefined;
-  const groups = [...head, ...new Array<number>(missing).fill(0), ...tail];
+  const omittedGroupCount = 8 - head.length - tail.length;
+  if (isCompressed ? omittedGroupCount < 1 : omittedGroupCount !== 0) return undefined;
+  const groups = [...head, ...new Array<number>(omittedGroupCount).fill(0), ...tail];
   return Uint8Array.from(groups.flatMap((group) => [group >> 8, group & 0xff]));
 }
 

@@ -5,12 +5,13 @@ export interface Broadcast {
   readonly message: SwimMessage;
   /** Size of the message in a packet. */
   readonly sizeBytes: number;
-  /** The member that the message is about. A newer message with the same subject replaces this one, if it is set. */
+  /** The member that the message is about. If set, a newer message with the same subject replaces this one. */
   readonly subject: string | undefined;
   /** Called once, when the message is removed from the queue. */
   readonly done: (() => void) | undefined;
   /** Sequence number. Higher is newer. */
   readonly order: number;
+  /** How many times the message has been sent. */
   transmits: number;
 }
 
@@ -51,7 +52,7 @@ export class BroadcastQueue {
   add(message: SwimMessage, sizeBytes: number, subject?: string, done?: () => void): void {
     if (subject !== undefined) {
       const older = this.#bySubject.get(subject);
-      if (older !== undefined) this.#drop(older);
+      if (older !== undefined) this.#remove(older);
     }
     const broadcast: Broadcast = { message, sizeBytes, subject, done, order: this.#nextOrder++, transmits: 0 };
     if (subject !== undefined) this.#bySubject.set(subject, broadcast);
@@ -61,16 +62,24 @@ export class BroadcastQueue {
 
   /**
    * Appends as many messages to `into` as fit in `budgetBytes`, allowing `overheadBytes` per message, and returns the
-   * number of bytes used. A message is removed from the queue once it has been taken `limit` times.
+   * number of bytes used. A message is removed from the queue once it has been taken `maxTransmits` times. `into` grows to
+   * at most `maxMessages`.
    */
-  take(into: SwimMessage[], budgetBytes: number, overheadBytes: number, limit: number, maxMessages: number): number {
+  take(
+    into: SwimMessage[],
+    budgetBytes: number,
+    overheadBytes: number,
+    maxTransmits: number,
+    maxMessages: number,
+  ): number {
     let usedBytes = 0;
     if (this.#length === 0) return usedBytes;
     const selection: Broadcast[] = [];
     // No message is smaller than `minMessageBytes`, so stop when less is left.
-    for (let t = 0; t < this.#tiers.length && usedBytes + minMessageBytes <= budgetBytes; t++) {
-      const tier = this.#tiers[t]!;
+    for (let transmits = 0; transmits < this.#tiers.length && usedBytes + minMessageBytes <= budgetBytes; transmits++) {
+      const tier = this.#tiers[transmits]!;
       if (tier.length === 0) continue;
+      // Compact the tier in place, keeping the messages that are not taken.
       let remainingCount = 0;
       for (let i = 0; i < tier.length; i++) {
         const broadcast = tier[i]!;
@@ -81,13 +90,14 @@ export class BroadcastQueue {
           selection.push(broadcast);
         } else tier[remainingCount++] = broadcast;
       }
-      if (remainingCount === 0) this.#tiers[t] = [];
+      if (remainingCount === 0) this.#tiers[transmits] = [];
       else if (remainingCount < tier.length) tier.length = remainingCount;
     }
+    // Requeue only now, so that no message is taken again from the next tier.
     for (const broadcast of selection) {
       broadcast.transmits++;
-      if (broadcast.transmits < limit) this.#insert(broadcast);
-      else this.#forget(broadcast);
+      if (broadcast.transmits < maxTransmits) this.#insert(broadcast);
+      else this.#finishRemoval(broadcast);
     }
     return usedBytes;
   }
@@ -98,12 +108,12 @@ export class BroadcastQueue {
    */
   prune(maxLength: number): number {
     let prunedCount = 0;
-    for (let t = this.#tiers.length - 1; t >= 0 && this.#length > maxLength; t--) {
-      const tier = this.#tiers[t]!;
+    for (let transmits = this.#tiers.length - 1; transmits >= 0 && this.#length > maxLength; transmits--) {
+      const tier = this.#tiers[transmits]!;
       while (tier.length > 0 && this.#length > maxLength) {
-        let oldest = 0;
-        for (let i = 1; i < tier.length; i++) if (tier[i]!.order < tier[oldest]!.order) oldest = i;
-        this.#drop(tier[oldest]!);
+        let oldestIndex = 0;
+        for (let i = 1; i < tier.length; i++) if (tier[i]!.order < tier[oldestIndex]!.order) oldestIndex = i;
+        this.#remove(tier[oldestIndex]!);
         prunedCount++;
       }
     }
@@ -131,13 +141,13 @@ export class BroadcastQueue {
     return low;
   }
 
-  #drop(broadcast: Broadcast): void {
+  #remove(broadcast: Broadcast): void {
     this.#tiers[broadcast.transmits]!.splice(this.#indexOf(broadcast), 1);
-    this.#forget(broadcast);
+    this.#finishRemoval(broadcast);
   }
 
   /** Completes the removal of a broadcast that is no longer in any tier. */
-  #forget(broadcast: Broadcast): void {
+  #finishRemoval(broadcast: Broadcast): void {
     if (broadcast.subject !== undefined && this.#bySubject.get(broadcast.subject) === broadcast)
       this.#bySubject.delete(broadcast.subject);
     this.#length--;

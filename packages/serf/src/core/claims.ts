@@ -8,6 +8,7 @@ import { type Alive, type Claim, type Dead, type NodeRow, NodeState, type Suspec
 
 /** The highest incarnation. It could not be refuted, so claims with it are ignored. */
 const maxIncarnation = 0xffff_ffff;
+const minChecksumVersion = 5;
 const noBytes: Uint8Array = new Uint8Array(0);
 
 /**
@@ -48,7 +49,7 @@ export class Claims {
    * about this member is never applied. It is refuted if it is current but does not match the local record.
    */
   handleAlive(claim: Alive): void {
-    const { table, self, hasAnnouncedLeave, delegate, timing } = this.#context;
+    const { table, self, hasAnnouncedLeave, timing } = this.#context;
     const isSelf = claim.node === self.name;
     if (isSelf && hasAnnouncedLeave) return;
     if (!areVersionsValid(claim.vsn) || claim.meta.length > maxMetaBytes || claim.node === '') {
@@ -69,21 +70,29 @@ export class Claims {
     } else if (!sameEndpoint(record, claim)) {
       // Serf reserves the name of a dead member for another 30 seconds. A server that restarts elsewhere cannot wait
       // that long.
-      const isFree = record.state === NodeState.left || record.state === NodeState.dead;
-      if (!isFree && !this.#resolveNameConflict(claim, record)) return;
+      const isNameFree = !isUp(record);
+      if (!isNameFree) {
+        const takesOver = this.#resolveNameConflict(claim, record);
+        if (!takesOver) return;
+      }
       hasNewAddress = true;
     }
-    if (!isSelf && claim.incarnation <= record.incarnation && !hasNewAddress) return;
-    if (isSelf && claim.incarnation < record.incarnation) return;
     if (isSelf) {
+      if (claim.incarnation < record.incarnation) return;
       const matchesRecord = equalBytes(claim.meta, record.meta) && equalBytes(claim.vsn, record.vsn);
       if (claim.incarnation !== record.incarnation || !matchesRecord) this.#refute(claim.incarnation);
       return;
     }
+    // A new address means a new process, whose incarnation is unrelated to the recorded one.
+    if (hasNewAddress || claim.incarnation > record.incarnation) this.#applyAlive(claim, record, hasNewAddress);
+  }
 
+  /** Updates another member's record from an accepted claim, gossips the claim, and reports any change. */
+  #applyAlive(claim: Alive, record: NodeRecord, hasNewAddress: boolean): void {
+    const { delegate } = this.#context;
     this.#endSuspicion(record);
     this.#broadcast(claim, claim.node);
-    const wasDown = record.state === NodeState.dead || record.state === NodeState.left;
+    const wasDown = !isUp(record);
     const hasChanged = !equalBytes(record.meta, claim.meta) || hasNewAddress;
     record.incarnation = claim.incarnation;
     record.meta = claim.meta;
@@ -102,17 +111,17 @@ export class Claims {
    */
   #resolveNameConflict(claim: Alive, record: NodeRecord): boolean {
     const { self, delegate } = this.#context;
-    const order = delegate.compareStarts(claim, record);
-    if (order === 0) {
+    const startOrder = delegate.compareStarts(claim, record);
+    if (startOrder === 0) {
       if (record !== self) record.pendingClaim = { claim, heardMs: this.#context.nowMs };
       delegate.onConflict(record, claim);
     } else if (record === self) {
-      if (order > 0) delegate.onReplaced(claim);
+      if (startOrder > 0) delegate.onReplaced(claim);
       // Other members may know only the earlier instance.
       else if (claim.incarnation >= record.incarnation) this.#refute(claim.incarnation);
       return false;
     }
-    return order > 0;
+    return startOrder > 0;
   }
 
   /**
@@ -169,7 +178,7 @@ export class Claims {
     const { self, hasAnnouncedLeave, delegate } = this.#context;
     const record = this.#admitClaim(claim);
     if (record === undefined) return;
-    if (record.state === NodeState.dead || record.state === NodeState.left) return;
+    if (!isUp(record)) return;
     if (record === self) {
       if (!hasAnnouncedLeave) this.#refute(claim.incarnation);
       return;
@@ -227,9 +236,10 @@ export class Claims {
     if (record.suspicion !== suspicion) return;
     const { nowMs, effects, counters, timing } = this.#context;
     counters.suspicionsHeld++;
-    const isStuck = suspicion.restart(nowMs, timing.probeIntervalMs);
+    const isRefutationOverdue = suspicion.restart(nowMs, timing.probeIntervalMs);
     this.#scheduleSuspicionExpiry(record);
-    if (isStuck) effects.pushPull({ to: { addr: record.addr, port: record.port }, node: record.name, join: false });
+    if (isRefutationOverdue)
+      effects.pushPull({ to: { addr: record.addr, port: record.port }, node: record.name, join: false });
   }
 
   /** Removes members that died or left more than `gossipToTheDeadMs` ago. */
@@ -265,7 +275,7 @@ export class Claims {
   }
 
   /**
-   * Refutes a claim about this member with a higher incarnation. Also lowers its local health, because others may have
+   * Refutes a claim about this member with a higher incarnation. Also worsens its health score by 1, because others may have
    * missed its acks.
    */
   #refute(accusedIncarnation: number): void {
@@ -327,5 +337,5 @@ export function claimTransmitLimit(context: SwimContext): number {
 
 /** Whether packets to this member can have a checksum. */
 export function supportsChecksum(record: NodeRecord | undefined): boolean {
-  return record !== undefined && protocolMax(record) >= 5;
+  return record !== undefined && protocolMax(record) >= minChecksumVersion;
 }

@@ -8,8 +8,9 @@ const minHeight = 1e-5;
 /** The maximum influence of one sample on the error estimate and on the position (Vivaldi's c_e and c_c). */
 const errorWeight = 0.25;
 const forceWeight = 0.25;
+/** The number of recent samples that the adjustment term averages. */
 const adjustmentWindow = 20;
-const latencySamples = 3;
+const samplesPerMember = 3;
 /** Scales the pull towards the origin, which is (distance / gravityRho)². */
 const gravityRho = 150;
 const epsilon = 1e-6;
@@ -70,7 +71,7 @@ export class CoordinateClient {
       this.#samples.set(name, samples);
     }
     samples.push(rtt);
-    if (samples.length > latencySamples) samples.shift();
+    if (samples.length > samplesPerMember) samples.shift();
     return samples.toSorted((a, b) => a - b)[samples.length >> 1]!;
   }
 
@@ -104,11 +105,12 @@ export class CoordinateClient {
   /** Returns the unit vector and length of `from - to`. If the points coincide, the direction is random. */
   #direction(from: readonly number[], to: readonly number[]): { unit: number[]; magnitude: number } {
     const difference = from.map((component, i) => component - to[i]!);
-    const magnitude = length(difference);
+    const magnitude = magnitudeOf(difference);
     if (magnitude > epsilon) return { unit: difference.map((component) => component / magnitude), magnitude };
     const randomVector = difference.map(() => this.#random.next() - 0.5);
-    const size = length(randomVector);
-    if (size > epsilon) return { unit: randomVector.map((component) => component / size), magnitude: 0 };
+    const randomMagnitude = magnitudeOf(randomVector);
+    if (randomMagnitude > epsilon)
+      return { unit: randomVector.map((component) => component / randomMagnitude), magnitude: 0 };
     return { unit: difference.map((_, i) => (i === 0 ? 1 : 0)), magnitude: 0 };
   }
 
@@ -117,6 +119,7 @@ export class CoordinateClient {
     this.#adjustments[this.#adjustmentIndex] = rtt - rawDistance(coordinate, other);
     this.#adjustmentIndex = (this.#adjustmentIndex + 1) % adjustmentWindow;
     const sum = this.#adjustments.reduce((total, sample) => total + sample, 0);
+    // Use half the average, because an estimate adds the adjustments of both members.
     return { ...coordinate, adjustment: sum / (2 * adjustmentWindow) };
   }
 
@@ -146,10 +149,10 @@ function isValidCoordinate(coordinate: Coordinate): boolean {
 }
 
 function rawDistance(a: Coordinate, b: Coordinate): number {
-  return length(a.vec.map((component, i) => component - b.vec[i]!)) + a.height + b.height;
+  return magnitudeOf(a.vec.map((component, i) => component - b.vec[i]!)) + a.height + b.height;
 }
 
-function length(vec: readonly number[]): number {
+function magnitudeOf(vec: readonly number[]): number {
   let sum = 0;
   for (const component of vec) sum += component * component;
   return Math.sqrt(sum);

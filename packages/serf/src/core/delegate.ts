@@ -73,8 +73,8 @@ export class SerfDelegate implements SwimDelegate {
 
   onRoundTrip(record: NodeRecord, rttMs: number, coordinate: Coordinate): void {
     const { coordinates, effects } = this.#setup;
-    if (coordinates?.update(record.name, coordinate, rttMs / 1000) === true)
-      effects.event({ type: 'coordinate', node: record.name, coordinate });
+    const isAccepted = coordinates?.update(record.name, coordinate, rttMs / 1000);
+    if (isAccepted) effects.event({ type: 'coordinate', node: record.name, coordinate });
   }
 
   ownCoordinate(): Coordinate | undefined {
@@ -118,6 +118,7 @@ export class SerfDelegate implements SwimDelegate {
       inner === undefined
         ? ({ type: 'user', body: response } as const)
         : ({ type: 'user', body: response, raw: inner } as const);
-    this.#setup.effects.send(destination, [message], false);
+    const hasChecksum = false;
+    this.#setup.effects.send(destination, [message], hasChecksum);
   }
 }

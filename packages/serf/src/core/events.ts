@@ -21,23 +21,23 @@ interface Slot {
 export class EventBuffer {
   readonly #slots: (Slot | undefined)[];
   /** Earlier events are ignored: they happened before this member joined, or before its restart. */
-  #minTime = 0;
+  #minLTime = 0;
 
   constructor(size: number) {
     this.#slots = new Array<Slot | undefined>(size).fill(undefined);
   }
 
   ignoreBefore(lTime: number): void {
-    this.#minTime = Math.max(this.#minTime, lTime);
+    this.#minLTime = Math.max(this.#minLTime, lTime);
   }
 
   /**
-   * Records an event for deduplication. Returns whether the event is new. `clockTime` is the clock after it has
-   * witnessed the event.
+   * Records an event for deduplication. Returns false if it is a duplicate, is too old, or exceeds a limit. `clockTime`
+   * is the local Lamport time, which must already be advanced past the event's.
    */
   add(event: UserEventMessage, clockTime: number): boolean {
     const size = this.#slots.length;
-    if (event.lTime < this.#minTime) return false;
+    if (event.lTime < this.#minLTime) return false;
     // The event is older than anything the buffer covers, so it cannot be told from a duplicate.
     if (clockTime > size && event.lTime < clockTime - size) return false;
     const index = event.lTime % size;

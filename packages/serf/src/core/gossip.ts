@@ -27,8 +27,8 @@ export class Gossip {
     this.#context = context;
     const { self, timing, nowMs, random } = context;
     this.#nextRoundAtMs = nowMs + random.next() * timing.gossipIntervalMs;
-    // If all members leave at the same time, each must still send its leave. In that case, only members that have just
-    // left can receive it.
+    // A member that was declared dead needs gossip to refute that. Members that have just left are included while this
+    // member leaves, because if all leave at the same time, nobody else can receive its leave.
     const mayStillReceive = ({ state }: NodeRecord): boolean =>
       state === NodeState.dead || (state === NodeState.left && context.isDeparting);
     this.#isGossipTarget = (record) =>
@@ -37,7 +37,8 @@ export class Gossip {
   }
 
   /**
-   * Starts after a random fraction of the interval, so that members that start together do not send at the same time.
+   * Starts the periodic push/pull. The first delay is random, so that members that start together do not send at the
+   * same time.
    */
   start(): void {
     const { timers, random, timing, nowMs } = this.#context;
@@ -56,7 +57,8 @@ export class Gossip {
       const budget = this.#budgetBytes - compoundPartBytes - codec.sizeOf(message);
       this.#fillPacket(messages, budget);
     }
-    effects.send(to, messages, false);
+    const hasChecksum = false;
+    effects.send(to, messages, hasChecksum);
   }
 
   /** Sends only this message to all other members that are up, or to a random subset of a large pool. */
@@ -87,10 +89,10 @@ export class Gossip {
     // Skip the rounds that passed while the queue was empty, keeping to the original schedule.
     const skippedRounds = Math.ceil(Math.max(0, nowMs - this.#nextRoundAtMs) / timing.gossipIntervalMs);
     this.#nextRoundAtMs += skippedRounds * timing.gossipIntervalMs;
-    timers.at(this.#nextRoundAtMs, () => this.#gossip());
+    timers.at(this.#nextRoundAtMs, () => this.#runRound());
   }
 
-  #gossip(): void {
+  #runRound(): void {
     this.#isScheduled = false;
     if (this.#isStopped) return;
     const { timing, table, effects } = this.#context;

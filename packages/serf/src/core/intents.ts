@@ -29,10 +29,11 @@ export class Intents {
   /** Processes a received intent, and rebroadcasts it if it is new. `raw` is its received encoding, if available. */
   receive(intent: JoinIntent | LeaveIntent, raw: Uint8Array | undefined): void {
     const { queues } = this.#setup;
-    if (this.apply(intent)) queues.add(queues.intents, intent, raw);
+    const isNew = this.apply(intent);
+    if (isNew) queues.add(queues.intents, intent, raw);
   }
 
-  /** Applies a received join or leave intent. Returns whether it was new. */
+  /** Applies an intent, and returns whether it was new. A false leave intent for this member is refuted instead. */
   apply(intent: JoinIntent | LeaveIntent): boolean {
     const { name, roster, timers, isLeaving } = this.#setup;
     this.clock.witness(intent.lTime);
@@ -40,7 +41,7 @@ export class Intents {
     if (intent.node === name && !isLeaving()) {
       // Another member claims that this member is leaving. Refute this with a newer join. This is also necessary if the
       // times are equal: a member that received the leave before our join of the same time ignores the join.
-      if (intent.lTime >= roster.statusLTime(intent.node)) this.#announceJoin(this.clock.time);
+      if (intent.lTime >= roster.statusLTime(intent.node)) this.#announceJoinAt(this.clock.time);
       return false;
     }
     const isNew = roster.leave(intent, timers.nowMs);
@@ -49,35 +50,36 @@ export class Intents {
   }
 
   /**
-   * Broadcasts this member's join intent. Call it after a join. The merged clock is higher than all known times for
-   * this name.
+   * Broadcasts this member's join intent. Call it after a join has merged the pool's clock, so that the intent is newer
+   * than any earlier intent for this name.
    */
   announceJoin(): void {
-    this.#announceJoin(this.clock.next());
+    this.#announceJoinAt(this.clock.next());
   }
 
   /** Announces that this member is leaving. `done` is called when the message has reached its retransmit limit. */
   announceLeave(done: () => void): LeaveIntent {
-    return this.#announceLeave(this.#setup.name, false, done);
+    const prune = false;
+    return this.#announceLeaveOf(this.#setup.name, prune, done);
   }
 
   /**
    * Announces that another member has left. `done` is called when the message has reached its retransmit limit, or
-   * immediately if there are no other members.
+   * immediately if there are no other members. With `prune`, the member is also removed from the member list.
    */
   forceLeave(node: string, prune: boolean, hasPeers: boolean, done: () => void): void {
-    this.#announceLeave(node, prune, hasPeers ? done : undefined);
+    this.#announceLeaveOf(node, prune, hasPeers ? done : undefined);
     if (!hasPeers) done();
   }
 
-  #announceJoin(lTime: number): void {
+  #announceJoinAt(lTime: number): void {
     const { name: node, queues } = this.#setup;
     const intent: JoinIntent = { type: 'join', lTime, node };
     this.apply(intent);
     queues.add(queues.intents, intent);
   }
 
-  #announceLeave(node: string, prune: boolean, done: (() => void) | undefined): LeaveIntent {
+  #announceLeaveOf(node: string, prune: boolean, done: (() => void) | undefined): LeaveIntent {
     const { queues } = this.#setup;
     const intent: LeaveIntent = { type: 'leave', lTime: this.clock.next(), node, prune };
     this.apply(intent);

@@ -41,21 +41,20 @@ export class GracefulLeave {
     this.#hasStarted = true;
     const { swim, effects, timing, timers, announceIntent } = this.#setup;
     swim.prepareToLeave();
-    const isAlone = !swim.hasPeers;
     const finish = (): void => effects.event({ type: 'left' });
-    const announceDeath = (): void => swim.leave(isAlone ? () => {} : linger);
+    if (!swim.hasPeers) {
+      // Nobody can receive the messages, so there is nothing to wait for.
+      announceIntent(() => {});
+      swim.leave(() => {});
+      finish();
+      return;
+    }
     // Each of these steps runs when the previous message has been gossiped or has timed out, whichever comes first.
     const linger = once(() => timers.at(timers.nowMs + timing.leavePropagateDelayMs, finish));
     const afterIntent = once(() => {
       timers.at(timers.nowMs + timing.broadcastTimeoutMs, linger);
-      announceDeath();
+      swim.leave(linger);
     });
-    if (isAlone) {
-      announceIntent(() => {});
-      announceDeath();
-      finish();
-      return;
-    }
     timers.at(timers.nowMs + timing.broadcastTimeoutMs, afterIntent);
     const earliestMs = timers.nowMs + timing.gossipIntervalMs;
     // The callback runs while the last packet with the intent is being built. The timer lets that packet go first.

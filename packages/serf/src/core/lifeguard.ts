@@ -63,10 +63,11 @@ export class Suspicion {
   readonly #minMs: number;
   readonly #maxMs: number;
   #startedAtMs: number;
+  /** When the suspect first responded to a ping, or when `restart` last returned true. */
   #respondingSinceMs: number | undefined;
 
-  constructor(from: string, startedAtMs: number, expected: number, minMs: number, maxMs: number) {
-    this.#accusers = [from];
+  constructor(accuser: string, startedAtMs: number, expected: number, minMs: number, maxMs: number) {
+    this.#accusers = [accuser];
     this.#startedAtMs = startedAtMs;
     this.#expectedConfirmations = expected;
     this.#minMs = minMs;
@@ -86,9 +87,9 @@ export class Suspicion {
   }
 
   /** Adds an accuser. Returns false if it is already known or if there are enough confirmations. */
-  confirm(from: string): boolean {
-    if (this.confirmations >= this.#expectedConfirmations || this.#accusers.includes(from)) return false;
-    this.#accusers.push(from);
+  confirm(accuser: string): boolean {
+    if (this.confirmations >= this.#expectedConfirmations || this.#accusers.includes(accuser)) return false;
+    this.#accusers.push(accuser);
     return true;
   }
 

@@ -57,7 +57,7 @@ export function protocolMax(record: { readonly vsn: Uint8Array }): number {
   return record.vsn[1] ?? 0;
 }
 
-/** Whether the versions of the membership layer are valid: none is 0, and the range is not empty. */
+/** Whether all six versions are present, and `protocolMin` to `protocolMax` is a non-empty range above 0. */
 export function areVersionsValid(vsn: Uint8Array): boolean {
   return vsn.length === 6 && vsn[0] !== 0 && vsn[1] !== 0 && vsn[0]! <= vsn[1]!;
 }
@@ -100,13 +100,14 @@ export class MemberTable {
   add(record: NodeRecord): void {
     this.#byName.set(record.name, record);
     const index = this.#random.below(this.#probeOrder.length + 1);
+    // Move the record at that position, if there is one, to the end.
     this.#probeOrder.push(this.#probeOrder[index] ?? record);
     this.#probeOrder[index] = record;
     this.#sampleOrder.push(record);
   }
 
   /**
-   * The next member to probe for which `isEligible` is true. Undefined if there is none in a whole round. Calls
+   * Advances to the next eligible member and returns it, or undefined if there is none in a whole round. Calls
    * `onRoundEnd` at the end of each round.
    */
   nextToProbe(isEligible: (record: NodeRecord) => boolean, onRoundEnd: () => void): NodeRecord | undefined {

@@ -82,10 +82,11 @@ export interface User {
   readonly raw?: Uint8Array;
 }
 
+/** A statement about the member `node`. A higher `incarnation` supersedes it, and only that member can raise it. */
 export type Claim = Alive | Suspect | Dead;
 export type SwimMessage = Ping | IndirectPing | Ack | Nack | Claim | User;
 
-/** A Vivaldi coordinate (Dabek et al. 2004, with height and adjustment as in Serf). All values are in seconds. */
+/** A Vivaldi coordinate (Dabek et al. 2004, with height and adjustment as in Serf). Distances are in seconds. */
 export interface Coordinate {
   /** Eight components. */
   readonly vec: readonly number[];
@@ -98,7 +99,7 @@ export interface Coordinate {
 export const NodeState = { alive: 0, suspect: 1, dead: 2, left: 3 } as const;
 export type NodeState = (typeof NodeState)[keyof typeof NodeState];
 
-/** A row of the member table in a push/pull. */
+/** A row of the member table in a push/pull, which is an exchange of complete state between two members. */
 export interface NodeRow extends Endpoint {
   readonly name: string;
   readonly incarnation: number;
@@ -187,6 +188,7 @@ export interface SerfState {
   readonly lTime: number;
   readonly eventLTime: number;
   readonly queryLTime: number;
+  /** The Lamport time of each member's latest join or leave intent. */
   readonly statusLTimes: ReadonlyMap<string, number>;
   readonly leftMembers: readonly string[];
   readonly events: readonly (EventSlot | undefined)[];
@@ -194,6 +196,7 @@ export interface SerfState {
 
 /** The complete state of one member in a push/pull. */
 export interface PushPullState {
+  /** Whether the exchange is part of a join, as opposed to a routine sync. */
   readonly join: boolean;
   readonly nodes: readonly NodeRow[];
   /** Absent if the peer sent no Serf state, in which case the upper layer merges nothing. */

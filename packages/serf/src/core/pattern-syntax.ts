@@ -19,6 +19,8 @@ type CharacterTest = (code: number) => boolean;
 /** Higher repetition counts are rejected, as in RE2. */
 const maxRepeat = 1000;
 const maxDepth = 100;
+/** How many characters to examine for `{n,m}`, for the digits after `\x`, and for a POSIX class name. */
+const lookahead = { counts: 16, hexDigits: 8, className: 12 };
 const newline = 10;
 
 interface Flags {
@@ -88,18 +90,18 @@ const posixClasses: Readonly<Record<string, string>> = {
 const controlEscapes: Readonly<Record<string, number>> = { a: 7, f: 12, t: 9, n: 10, r: 13, v: 11 };
 
 class Parser {
-  readonly #text: string[];
+  readonly #characters: string[];
   #at = 0;
   #flags: Flags = { ignoreCase: false, multiLine: false, dotAll: false };
   #depth = 0;
 
   constructor(expression: string) {
-    this.#text = Array.from(expression);
+    this.#characters = Array.from(expression);
   }
 
   parse(): Pattern {
     const pattern = this.#parseChoices();
-    if (this.#at < this.#text.length) throw new PatternError(`unexpected ) at ${this.#at}`);
+    if (this.#at < this.#characters.length) throw new PatternError(`unexpected ) at ${this.#at}`);
     return pattern;
   }
 
@@ -121,14 +123,14 @@ class Parser {
   }
 
   #parseRepetition(part: Pattern): Pattern {
-    for (let times = 0; ; times++) {
-      const counts = this.#parseCounts();
-      if (counts === undefined) return part;
-      // RE2 rejects `a**`. `a*?` only prefers a shorter match, which does not matter here.
-      if (times > 0) throw new PatternError('invalid nested repetition');
-      this.#consume('?');
-      part = { kind: 'repeat', part, min: counts[0], max: counts[1] };
-    }
+    const counts = this.#parseCounts();
+    if (counts === undefined) return part;
+    // `a*?` only prefers a shorter match, which does not matter here.
+    this.#consume('?');
+    // RE2 rejects `a**`.
+    if (this.#parseCounts() !== undefined) throw new PatternError('invalid nested repetition');
+    const [min, max] = counts;
+    return { kind: 'repeat', part, min, max };
   }
 
   /** Parses `*`, `+`, `?`, `{n}`, `{n,}` or `{n,m}` into [min, max]. Returns undefined if none of them follows. */
@@ -136,7 +138,7 @@ class Parser {
     if (this.#consume('*')) return [0, Number.POSITIVE_INFINITY];
     if (this.#consume('+')) return [1, Number.POSITIVE_INFINITY];
     if (this.#consume('?')) return [0, 1];
-    const counts = /^\{(\d+)(,(\d*))?\}/.exec(this.#text.slice(this.#at, this.#at + 16).join(''));
+    const counts = /^\{(\d+)(,(\d*))?\}/.exec(this.#peekText(lookahead.counts));
     if (counts === null) return undefined;
     this.#at += counts[0].length;
     const min = Number(counts[1]);
@@ -178,8 +180,12 @@ class Parser {
     if (this.#consume('?')) {
       if (this.#consume('P') || this.#peek() === '<') {
         if (!this.#consume('<')) throw new PatternError('missing group name after (?P');
-        while (this.#next() !== '>');
-      } else if (this.#parseFlags()) return undefined;
+        // Skip the name, because nothing is captured.
+        this.#readUntil('>');
+      } else {
+        const isFlagsOnly = this.#parseFlags();
+        if (isFlagsOnly) return undefined;
+      }
     }
     const inner = this.#parseChoices();
     if (!this.#consume(')')) throw new PatternError('missing closing )');
@@ -198,6 +204,7 @@ class Parser {
       else if (flag === 'i') this.#flags = { ...this.#flags, ignoreCase: isOn };
       else if (flag === 'm') this.#flags = { ...this.#flags, multiLine: isOn };
       else if (flag === 's') this.#flags = { ...this.#flags, dotAll: isOn };
+      // `U` (ungreedy) is accepted and ignored, because it does not affect whether there is a match.
       else if (flag !== 'U') throw new PatternError(`unsupported group syntax (?${flag}`);
     }
   }
@@ -209,31 +216,30 @@ class Parser {
     if (character === 'A') return { kind: 'anchor', anchor: 'text-start' };
     if (character === 'z') return { kind: 'anchor', anchor: 'text-end' };
     if (character === 'Q') return this.#parseQuoted();
-    const set = this.#parseEscapedClass(character);
-    return set === undefined ? this.#literal(this.#parseEscapedCode(character)) : { kind: 'character', matches: set };
+    const classTest = this.#parseEscapedClass(character);
+    return classTest === undefined
+      ? this.#literal(this.#parseEscapedCode(character))
+      : { kind: 'character', matches: classTest };
   }
 
   /** Parses the literal text between `\Q` and `\E`. */
   #parseQuoted(): Pattern {
     const parts: Pattern[] = [];
-    while (this.#peek() !== undefined && !(this.#peek() === '\\' && this.#text[this.#at + 1] === 'E'))
+    while (this.#peek() !== undefined && !(this.#peek() === '\\' && this.#characters[this.#at + 1] === 'E'))
       parts.push(this.#literal(this.#next().codePointAt(0)!));
     this.#at += 2;
     return { kind: 'sequence', parts };
   }
 
   /**
-   * Parses a class such as `\d` or `\p{Greek}`, given the character after the backslash. Undefined if it is no class.
+   * Parses a class such as `\d` or `\p{Greek}`, given the character after the backslash. Returns undefined for other escapes.
    */
   #parseEscapedClass(character: string): CharacterTest | undefined {
     const shorthandClass = Object.hasOwn(shorthandClasses, character) ? shorthandClasses[character] : undefined;
     if (shorthandClass !== undefined) return shorthandClass;
     if (character !== 'p' && character !== 'P') return undefined;
     let name = this.#next();
-    if (name === '{') {
-      name = '';
-      for (let part = this.#next(); part !== '}'; part = this.#next()) name += part;
-    }
+    if (name === '{') name = this.#readUntil('}');
     const isNegated = (character === 'P') !== name.startsWith('^');
     const hasProperty = propertyTest(name.replace(/^\^/, ''));
     return isNegated ? not(hasProperty) : hasProperty;
@@ -243,9 +249,7 @@ class Parser {
     if (Object.hasOwn(controlEscapes, character)) return controlEscapes[character]!;
     if (character === 'x') {
       // Either `\x{10FFFF}` or `\x7F`.
-      const digits = /^(?:\{([0-9a-fA-F]{1,6})\}|([0-9a-fA-F]{2}))/.exec(
-        this.#text.slice(this.#at, this.#at + 8).join(''),
-      );
+      const digits = /^(?:\{([0-9a-fA-F]{1,6})\}|([0-9a-fA-F]{2}))/.exec(this.#peekText(lookahead.hexDigits));
       if (digits === null) throw new PatternError('missing hexadecimal digits after \\x');
       this.#at += digits[0].length;
       return Number.parseInt(digits[1] ?? digits[2]!, 16);
@@ -259,7 +263,10 @@ class Parser {
   #parseSet(): CharacterTest {
     const isNegated = this.#consume('^');
     const choices: CharacterTest[] = [];
-    for (let isFirst = true; isFirst || this.#peek() !== ']'; isFirst = false) choices.push(this.#parseSetMember());
+    // A `]` in the first position is a literal.
+    do {
+      choices.push(this.#parseSetMember());
+    } while (this.#peek() !== ']');
     this.#at++;
     const folded = this.#foldCase(anyOf(choices));
     return isNegated ? not(folded) : folded;
@@ -268,29 +275,32 @@ class Parser {
   /** Parses one element of a `[...]` set: a POSIX class, an escaped class, a character or a range. */
   #parseSetMember(): CharacterTest {
     const character = this.#next();
-    if (character === '[' && this.#peek() === ':') {
-      const name = /^:(\^?)([a-z]+):\]/.exec(this.#text.slice(this.#at, this.#at + 12).join(''));
-      const ranges = name !== null && Object.hasOwn(posixClasses, name[2]!) ? posixClasses[name[2]!]! : undefined;
-      if (name === null || ranges === undefined) throw new PatternError('unknown character class name after [:');
-      this.#at += name[0].length;
-      const pairs = Array.from({ length: ranges.length / 2 }, (_, i) =>
-        within(ranges.charCodeAt(2 * i), ranges.charCodeAt(2 * i + 1)),
-      );
-      return name[1] === '^' ? not(anyOf(pairs)) : anyOf(pairs);
-    }
+    if (character === '[' && this.#peek() === ':') return this.#parsePosixClass();
     let low: number;
     if (character === '\\') {
       const escaped = this.#next();
-      const set = this.#parseEscapedClass(escaped);
-      if (set !== undefined) return set;
+      const classTest = this.#parseEscapedClass(escaped);
+      if (classTest !== undefined) return classTest;
       low = this.#parseEscapedCode(escaped);
     } else low = character.codePointAt(0)!;
-    if (this.#peek() !== '-' || this.#text[this.#at + 1] === ']') return within(low, low);
+    if (this.#peek() !== '-' || this.#characters[this.#at + 1] === ']') return within(low, low);
     this.#at++;
     const end = this.#next();
     const high = end === '\\' ? this.#parseEscapedCode(this.#next()) : end.codePointAt(0)!;
     if (high < low) throw new PatternError('character range is out of order');
     return within(low, high);
+  }
+
+  /** Parses a class such as `[:alpha:]` or `[:^alpha:]`, after its `[`. */
+  #parsePosixClass(): CharacterTest {
+    const [text = '', negation, name = ''] = /^:(\^?)([a-z]+):\]/.exec(this.#peekText(lookahead.className)) ?? [];
+    if (!Object.hasOwn(posixClasses, name)) throw new PatternError('unknown character class name after [:');
+    this.#at += text.length;
+    const ranges = posixClasses[name]!;
+    const rangeTests = Array.from({ length: ranges.length / 2 }, (_, i) =>
+      within(ranges.charCodeAt(2 * i), ranges.charCodeAt(2 * i + 1)),
+    );
+    return negation === '^' ? not(anyOf(rangeTests)) : anyOf(rangeTests);
   }
 
   #literal(code: number): Pattern {
@@ -310,17 +320,28 @@ class Parser {
   }
 
   #peek(): string | undefined {
-    return this.#text[this.#at];
+    return this.#characters[this.#at];
+  }
+
+  #peekText(maxLength: number): string {
+    return this.#characters.slice(this.#at, this.#at + maxLength).join('');
+  }
+
+  /** Consumes characters up to and including `terminator`, and returns those before it. */
+  #readUntil(terminator: string): string {
+    let text = '';
+    for (let character = this.#next(); character !== terminator; character = this.#next()) text += character;
+    return text;
   }
 
   #next(): string {
-    const character = this.#text[this.#at++];
+    const character = this.#characters[this.#at++];
     if (character === undefined) throw new PatternError('unexpected end of expression');
     return character;
   }
 
   #consume(character: string): boolean {
-    if (this.#text[this.#at] !== character) return false;
+    if (this.#characters[this.#at] !== character) return false;
     this.#at++;
     return true;
   }

@@ -3,9 +3,13 @@ import { type Anchor, isWord, type Pattern, PatternError, parsePattern } from '.
 /** Limits for the length of an expression, and for the number of steps that it compiles to. */
 const maxExpressionLength = 1024;
 const maxSteps = 1000;
+/** Repeats of an empty group add no steps, so the work of compiling needs its own limit. */
+const maxBuildCalls = 20 * maxSteps;
+/** The index of the `match` step in every program. */
+const matchStepIndex = 0;
 const newline = 10;
 
-/** A step of a compiled expression. */
+/** A step of a compiled expression. `next`, `left` and `right` are the indexes of the steps that can follow. */
 type Step =
   | { readonly kind: 'character'; readonly matches: (code: number) => boolean; readonly next: number }
   | { readonly kind: 'anchor'; readonly anchor: Anchor; readonly next: number }
@@ -43,11 +47,10 @@ function compile(expression: string): Program {
     steps.push(step);
     return steps.length - 1;
   };
-  let visits = 0;
-  /** Compiles from the end: creates the steps of `pattern`, which continue at `next`. */
+  let buildCallCount = 0;
+  /** Creates the steps of `pattern`, which continue at `next`, and returns the index of the first. */
   const build = (pattern: Pattern, next: number): number => {
-    // Repeats of an empty group add no steps, so the work needs its own limit.
-    if (++visits > 20 * maxSteps) throw new PatternError('the expression has too many repeats');
+    if (++buildCallCount > maxBuildCalls) throw new PatternError('the expression has too many repeats');
     switch (pattern.kind) {
       case 'character':
         return add({ kind: 'character', matches: pattern.matches, next });
@@ -72,18 +75,21 @@ function compile(expression: string): Program {
       }
     }
   };
-  const start = build(parsePattern(expression), 0);
+  const start = build(parsePattern(expression), matchStepIndex);
   return { steps, start };
 }
 
 function runProgram({ steps, start }: Program, text: readonly number[]): boolean {
-  // Each step is in the list at most once for each position in the text. `lastVisitedAt` contains the last position at
-  // which it was added.
+  // The last text position at which each step was visited, so that no step is visited twice at one position.
   const lastVisitedAt = new Int32Array(steps.length).fill(-1);
+  // The character steps to try at the current text position, and at the next one.
   let current: number[] = [];
   let next: number[] = [];
   const pending: number[] = [];
-  /** Follows all steps from `first` that consume no character. Returns true if this leads to a match. */
+  /**
+   * Follows all steps from `first` that consume no character, and adds the character steps that it reaches to `into`.
+   * Returns true if it reaches the `match` step.
+   */
   const follow = (first: number, at: number, into: number[]): boolean => {
     pending.push(first);
     for (let index = pending.pop(); index !== undefined; index = pending.pop()) {
@@ -98,6 +104,7 @@ function runProgram({ steps, start }: Program, text: readonly number[]): boolean
     return false;
   };
   for (let at = 0; ; at++) {
+    // A match may start at any position.
     if (follow(start, at, current)) return true;
     if (at >= text.length) return false;
     for (const index of current) {

@@ -14,16 +14,16 @@ interface Probe {
   readonly target: NodeRecord;
   readonly sentAtMs: number;
   readonly timers: Timer[];
-  /** Number of helpers that send a nack if the target does not respond. */
+  /** Number of helpers (members asked to ping the target) that send a nack if the target does not respond. */
   nacksExpected: number;
-  nacks: number;
+  nacksReceived: number;
   /** Whether indirect probes were sent. If so, the ack cannot be used to measure the round-trip time. */
-  indirect: boolean;
+  isIndirect: boolean;
 }
 
 /** An indirect probe that this member is running on behalf of another. */
 interface RelayedProbe {
-  readonly seqNo: number;
+  readonly requesterSeqNo: number;
   readonly replyTo: Endpoint;
   readonly timer: Timer;
 }
@@ -84,12 +84,12 @@ export class Prober {
   stop(): void {
     this.#isStopped = true;
     this.#unknownMembers.stop();
-    this.#endProbe();
+    this.#clearProbe();
   }
 
   /** Cancels the current probe after a pause of this process, because the missing ack says nothing about the target. */
   cancelProbe(): void {
-    if (this.#probe !== undefined) this.#finish();
+    if (this.#probe !== undefined) this.#finishProbe();
   }
 
   onPing(ping: Ping, from: Endpoint): void {
@@ -116,7 +116,7 @@ export class Prober {
       this.#context.counters.nacks++;
       this.#gossip.sendDirect(replyTo, { type: 'nack', seqNo: request.seqNo });
     });
-    this.#relayedProbes.set(relaySeqNo, { seqNo: request.seqNo, replyTo, timer });
+    this.#relayedProbes.set(relaySeqNo, { requesterSeqNo: request.seqNo, replyTo, timer });
     this.#gossip.sendDirect(request.target, this.#createPing(relaySeqNo, node));
   }
 
@@ -125,7 +125,7 @@ export class Prober {
     if (relayedProbe !== undefined) {
       this.#context.timers.cancel(relayedProbe.timer);
       this.#relayedProbes.delete(ack.seqNo);
-      this.#gossip.sendDirect(relayedProbe.replyTo, { type: 'ack', seqNo: relayedProbe.seqNo });
+      this.#gossip.sendDirect(relayedProbe.replyTo, { type: 'ack', seqNo: relayedProbe.requesterSeqNo });
       return;
     }
     const suspectPing = this.#suspectPings.get(ack.seqNo);
@@ -136,18 +136,18 @@ export class Prober {
     }
     const probe = this.#probe;
     if (probe === undefined || probe.seqNo !== ack.seqNo) return;
-    if (!probe.indirect && ack.coordinate !== undefined)
+    if (!probe.isIndirect && ack.coordinate !== undefined)
       this.#context.delegate.onRoundTrip(probe.target, this.#context.nowMs - probe.sentAtMs, ack.coordinate);
-    this.#succeed();
+    this.#onProbeSucceeded();
   }
 
   onNack(seqNo: number): void {
     const probe = this.#probe;
-    if (probe?.seqNo === seqNo && probe.nacks < probe.nacksExpected) probe.nacks++;
+    if (probe?.seqNo === seqNo && probe.nacksReceived < probe.nacksExpected) probe.nacksReceived++;
   }
 
   onStreamAck(seqNo: number): void {
-    if (this.#probe?.seqNo === seqNo) this.#succeed();
+    if (this.#probe?.seqNo === seqNo) this.#onProbeSucceeded();
   }
 
   #runRound(): void {
@@ -215,15 +215,15 @@ export class Prober {
       sentAtMs: nowMs,
       timers: [],
       nacksExpected: 0,
-      nacks: 0,
-      indirect: false,
+      nacksReceived: 0,
+      isIndirect: false,
     };
     this.#probe = probe;
     if (timing.probeTimeoutMs < durationMs)
       probe.timers.push(
         timers.at(nowMs + timing.probeTimeoutMs, () => this.#probeIndirectly(probe, nowMs + durationMs)),
       );
-    probe.timers.push(timers.at(nowMs + durationMs, () => this.#fail(probe)));
+    probe.timers.push(timers.at(nowMs + durationMs, () => this.#onProbeFailed(probe)));
     if (target.state === NodeState.alive) this.#gossip.sendDirect(endpointOf(target), ping);
     else {
       // Also send the suspicion, so that the member can refute it immediately.
@@ -239,7 +239,7 @@ export class Prober {
   #probeIndirectly(probe: Probe, deadlineMs: number): void {
     const { table, self, timing, nowMs, effects } = this.#context;
     const { seqNo, target } = probe;
-    probe.indirect = true;
+    probe.isIndirect = true;
     const helpers = table.sample(
       timing.indirectChecks,
       (record) => record !== self && record !== target && record.state === NodeState.alive,
@@ -261,36 +261,37 @@ export class Prober {
       effects.streamPing({ to: endpointOf(target), node: target.name, seqNo, timeoutMs: deadlineMs - nowMs });
   }
 
-  #succeed(): void {
+  #onProbeSucceeded(): void {
+    // Improve the local health score, for which lower is better.
     this.#context.awareness.apply(-1);
-    this.#finish();
+    this.#finishProbe();
   }
 
-  #fail(probe: Probe): void {
+  #onProbeFailed(probe: Probe): void {
     if (this.#probe !== probe) return;
     const { awareness, self, counters } = this.#context;
-    const { target, nacksExpected, nacks } = probe;
+    const { target, nacksExpected, nacksReceived } = probe;
     counters.probesFailed++;
     // If helpers do not even send a nack, this member itself may have a network problem (Lifeguard §IV-A).
-    awareness.apply(nacksExpected > 0 ? nacksExpected - nacks : 1);
+    awareness.apply(nacksExpected > 0 ? nacksExpected - nacksReceived : 1);
     this.#claims.handleSuspect({
       type: 'suspect',
       incarnation: target.incarnation,
       node: target.name,
       from: self.name,
     });
-    this.#finish();
+    this.#finishProbe();
   }
 
   /** Ends the current probe, and starts the next one if its round has already begun. */
-  #finish(): void {
-    this.#endProbe();
+  #finishProbe(): void {
+    this.#clearProbe();
     if (!this.#isRoundPending) return;
     this.#isRoundPending = false;
     this.#startProbe();
   }
 
-  #endProbe(): void {
+  #clearProbe(): void {
     for (const timer of this.#probe?.timers ?? []) this.#context.timers.cancel(timer);
     this.#probe = undefined;
   }

@@ -7,23 +7,24 @@ const maxIdsPerSlot = 1024;
 /** Remembers the queries of the latest Lamport times, to detect duplicates. A ring buffer indexed by Lamport time. */
 export class QueryBuffer {
   readonly #slots: ({ readonly lTime: number; readonly ids: Set<number> } | undefined)[];
-  #minTime = 0;
+  /** Queries with an earlier Lamport time are ignored. */
+  #minLTime = 0;
 
   constructor(size: number) {
     this.#slots = new Array<undefined>(size).fill(undefined);
   }
 
   ignoreBefore(lTime: number): void {
-    this.#minTime = Math.max(this.#minTime, lTime);
+    this.#minLTime = Math.max(this.#minLTime, lTime);
   }
 
   /**
-   * Records a query for deduplication. Returns whether the query is new. `clockTime` is the clock after it has
-   * witnessed the query.
+   * Records a query for deduplication. Returns false if it is a duplicate, is too old, or exceeds the limit.
+   * `clockTime` is the local Lamport time, which must already be advanced past the query's.
    */
   add(query: QueryMessage, clockTime: number): boolean {
     const size = this.#slots.length;
-    if (query.lTime < this.#minTime) return false;
+    if (query.lTime < this.#minLTime) return false;
     // The query is older than anything the buffer covers, so it cannot be told from a duplicate.
     if (clockTime > size && query.lTime < clockTime - size) return false;
     const index = query.lTime % size;
@@ -67,24 +68,27 @@ const maxResponders = 65_536;
 
 /** The queries of this member that still accept responses. */
 export class PendingQueries {
-  readonly #byTime = new Map<number, PendingQuery>();
+  readonly #byLTime = new Map<number, PendingQuery>();
 
   get size(): number {
-    return this.#byTime.size;
+    return this.#byLTime.size;
   }
 
   open(lTime: number, id: number): void {
-    this.#byTime.set(lTime, { id, acks: new Set(), responses: new Set() });
+    this.#byLTime.set(lTime, { id, acks: new Set(), responses: new Set() });
   }
 
   /** Stops accepting responses to a query. Returns whether it was still open. */
   close(lTime: number): boolean {
-    return this.#byTime.delete(lTime);
+    return this.#byLTime.delete(lTime);
   }
 
-  /** Records a response and returns its kind. Returns undefined for a duplicate, or if the query is closed. */
+  /**
+   * Records a response and returns its kind. Returns undefined for a duplicate, or if the query is closed or has too
+   * many responders.
+   */
   record(response: QueryResponse): 'ack' | 'response' | undefined {
-    const pending = this.#byTime.get(response.lTime);
+    const pending = this.#byLTime.get(response.lTime);
     if (pending === undefined || pending.id !== response.id) return undefined;
     const isAck = (response.flags & QueryFlag.ack) !== 0;
     const responders = isAck ? pending.acks : pending.responses;

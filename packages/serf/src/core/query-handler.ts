@@ -44,21 +44,25 @@ export interface QueryHandlerSetup {
 /**
  * Maximum number of received queries that can still be answered. Further ones are rebroadcast, but cannot be answered.
  */
-const maxOpenQueries = 4096;
+const maxAnswerableQueries = 4096;
+/** The protocol version that introduced relaying. */
+const relayVersion = 5;
+const noFlags = 0;
+const withoutChecksum = false;
 const noBytes: Uint8Array = new Uint8Array(0);
 
 /** Sends this member's queries, and rebroadcasts and responds to queries from other members. */
 export class QueryHandler {
   readonly clock: LamportClock = new LamportClock();
   readonly #setup: QueryHandlerSetup;
-  readonly #buffer: QueryBuffer;
+  readonly #seenQueries: QueryBuffer;
   readonly #sentQueries = new PendingQueries();
   /** Received queries that can still be answered, keyed by `lTime:id`. */
   readonly #answerableQueries = new Map<string, QueryMessage>();
 
   constructor(setup: QueryHandlerSetup) {
     this.#setup = setup;
-    this.#buffer = new QueryBuffer(setup.timing.queryBuffer);
+    this.#seenQueries = new QueryBuffer(setup.timing.queryBuffer);
   }
 
   /** `gossipIntervalMs · queryTimeoutMult · ceil(log10(n + 1))`, where n is the number of live members. */
@@ -69,7 +73,7 @@ export class QueryHandler {
   }
 
   ignoreBefore(lTime: number): void {
-    this.#buffer.ignoreBefore(lTime);
+    this.#seenQueries.ignoreBefore(lTime);
   }
 
   /** Builds a query message. Also used to compute the query's size. */
@@ -83,7 +87,7 @@ export class QueryHandler {
       origin: endpointOf(self),
       sourceNode: self.name,
       filters,
-      flags: request.ack ? QueryFlag.ack : 0,
+      flags: request.ack ? QueryFlag.ack : noFlags,
       relayFactor,
       timeoutMs,
       name,
@@ -98,8 +102,10 @@ export class QueryHandler {
     const id = random.below(0x8000_0000);
     this.#sentQueries.open(lTime, id);
     timers.at(timers.nowMs + request.timeoutMs, () => {
-      if (this.#sentQueries.close(lTime)) effects.event({ type: 'query-done', lTime, id });
+      const wasOpen = this.#sentQueries.close(lTime);
+      if (wasOpen) effects.event({ type: 'query-done', lTime, id });
     });
+    // Treat the query as received, which both broadcasts it and lets this member respond.
     this.receive(this.build(request, lTime, id), undefined);
     return { lTime, id };
   }
@@ -108,16 +114,19 @@ export class QueryHandler {
     this.#sentQueries.close(lTime);
   }
 
-  /** Rebroadcasts a query that has not been seen before, and delivers it if its filters match this member. */
+  /**
+   * Rebroadcasts a query that has not been seen before, and delivers it if its filters match this member. `raw` is its
+   * received encoding, or undefined for this member's own query.
+   */
   receive(query: QueryMessage, raw: Uint8Array | undefined): void {
     const { queues, swim, timers, effects, tags } = this.#setup;
     const { lTime, id, flags } = query;
     this.clock.witness(lTime);
-    if (!this.#buffer.add(query, this.clock.time)) return;
+    if (!this.#seenQueries.add(query, this.clock.time)) return;
     if ((flags & QueryFlag.noBroadcast) === 0) queues.add(queues.queries, query, raw);
     if (!filtersMatch(query.filters, swim.self.name, tags())) return;
     if ((flags & QueryFlag.ack) !== 0) this.#sendResponse(query, QueryFlag.ack, noBytes);
-    if (this.#answerableQueries.size >= maxOpenQueries) return;
+    if (this.#answerableQueries.size >= maxAnswerableQueries) return;
     const key = `${lTime}:${id}`;
     const deadlineMs = timers.nowMs + query.timeoutMs;
     this.#answerableQueries.set(key, query);
@@ -131,7 +140,7 @@ export class QueryHandler {
     const query = this.#answerableQueries.get(key);
     if (query === undefined) return false;
     this.#answerableQueries.delete(key);
-    this.#sendResponse(query, 0, payload);
+    this.#sendResponse(query, noFlags, payload);
     return true;
   }
 
@@ -150,13 +159,13 @@ export class QueryHandler {
       this.receiveResponse(response);
       return;
     }
-    effects.send(origin, [{ type: 'user', body: response }], false);
+    effects.send(origin, [{ type: 'user', body: response }], withoutChecksum);
     if (relayFactor > 0) this.#relay(response, origin, sourceNode, relayFactor);
   }
 
   /**
    * Also sends a response through `relayFactor` random members, in case the direct datagram is lost. Does nothing if
-   * the pool is too small or the wrapped response is too large. Relaying requires protocol version 5.
+   * the pool is too small or the wrapped response is too large.
    */
   #relay(response: QueryResponse, destination: Endpoint, destinationName: string, relayFactor: number): void {
     const { swim, effects, codec, timing } = this.#setup;
@@ -171,8 +180,8 @@ export class QueryHandler {
         record !== swim.self &&
         record.name !== destinationName &&
         record.state === NodeState.alive &&
-        protocolMax(record) >= 5,
+        protocolMax(record) >= relayVersion,
     );
-    for (const helper of helpers) effects.send(endpointOf(helper), [message], false);
+    for (const helper of helpers) effects.send(endpointOf(helper), [message], withoutChecksum);
   }
 }

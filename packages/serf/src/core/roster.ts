@@ -41,7 +41,7 @@ interface Intent {
 }
 
 /** Maximum number of intents about unknown members. */
-const maxIntents = 8192;
+const maxBufferedIntents = 8192;
 
 /**
  * The members as the upper layer (Serf) sees them. The lower layer (SWIM) reports which members are up, and intents
@@ -50,7 +50,7 @@ const maxIntents = 8192;
  */
 export class Roster {
   readonly #rows = new Map<string, Row>();
-  readonly #intents = new Map<string, Intent>();
+  readonly #bufferedIntents = new Map<string, Intent>();
   readonly #timing: Timing;
   readonly #emit: (event: MemberEvent) => void;
 
@@ -106,8 +106,9 @@ export class Roster {
         statusLTime = intent.lTime;
         if (intent.kind === 'leave') status = 'leaving';
       }
+      // SWIM limits the live members to `maxMembers`. Allow as many again for departed members.
+      if (this.#rows.size >= 2 * this.#timing.maxMembers) this.#evictDeparted();
     }
-    if (row === undefined && this.#rows.size >= 2 * this.#timing.maxMembers) this.#evictDeparted();
     const member = makeMember(record, tags, status);
     this.#rows.set(record.name, { member, endpoint: endpointOf(record), statusLTime, goneAtMs: 0 });
     this.#emit({ type: 'member-join', member });
@@ -144,7 +145,10 @@ export class Roster {
     return true;
   }
 
-  /** Applies a leave intent and returns whether it was new. The caller handles intents about itself, and `prune`. */
+  /**
+   * Applies a leave intent and returns whether it was new. The caller must refute a false intent about the local
+   * member, and act on the intent's `prune` flag.
+   */
   leave(intent: LeaveIntent, nowMs: number): boolean {
     const row = this.#rows.get(intent.node);
     if (row === undefined)
@@ -177,8 +181,8 @@ export class Roster {
       if (member.status === 'failed' && goneForMs > reconnectTimeoutMs) this.erase(name);
       else if (member.status === 'left' && goneForMs > tombstoneTimeoutMs) this.erase(name);
     }
-    for (const [name, intent] of this.#intents)
-      if (nowMs - intent.receivedAtMs > recentIntentTimeoutMs) this.#intents.delete(name);
+    for (const [name, intent] of this.#bufferedIntents)
+      if (nowMs - intent.receivedAtMs > recentIntentTimeoutMs) this.#bufferedIntents.delete(name);
   }
 
   /** Removes the oldest quarter of the departed members, because new names can arrive faster than old ones expire. */
@@ -198,16 +202,16 @@ export class Roster {
 
   /** Stores an intent for a member that is not known yet. Returns false if it is stale or the buffer is full. */
   #bufferIntent(name: string, intent: Intent): boolean {
-    const previousIntent = this.#intents.get(name);
-    if (previousIntent === undefined ? this.#intents.size >= maxIntents : intent.lTime <= previousIntent.lTime)
-      return false;
-    this.#intents.set(name, intent);
+    const previousIntent = this.#bufferedIntents.get(name);
+    if (previousIntent === undefined && this.#bufferedIntents.size >= maxBufferedIntents) return false;
+    if (previousIntent !== undefined && intent.lTime <= previousIntent.lTime) return false;
+    this.#bufferedIntents.set(name, intent);
     return true;
   }
 
   #takeRecentIntent(name: string, nowMs: number): Intent | undefined {
-    const intent = this.#intents.get(name);
-    this.#intents.delete(name);
+    const intent = this.#bufferedIntents.get(name);
+    this.#bufferedIntents.delete(name);
     const isRecent = intent !== undefined && nowMs - intent.receivedAtMs <= this.#timing.recentIntentTimeoutMs;
     return isRecent ? intent : undefined;
   }

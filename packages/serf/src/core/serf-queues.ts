@@ -27,7 +27,7 @@ export class SerfQueues {
   add(queue: BroadcastQueue, body: SerfMessage, raw?: Uint8Array, done?: () => void): void {
     const message: User = raw === undefined ? { type: 'user', body } : { type: 'user', body, raw };
     queue.add(message, this.#codec.sizeOf(message), undefined, done);
-    // Also checked here, and not only by a timer, because a flood can fill the queue between two checks.
+    // A timer calls `prune` periodically, but a flood can fill the queue between two calls.
     if (queue.length > 2 * this.#timing.maxQueueDepth) queue.prune(this.#timing.maxQueueDepth);
   }
 
@@ -42,11 +42,11 @@ export class SerfQueues {
     maxMessages: number,
     memberCount: number,
   ): void {
-    const limit = transmitLimit(this.#timing.retransmitMult, memberCount);
+    const maxTransmits = transmitLimit(this.#timing.retransmitMult, memberCount);
     let remainingBytes = budgetBytes;
-    remainingBytes -= this.intents.take(into, remainingBytes, overheadBytes, limit, maxMessages);
-    remainingBytes -= this.queries.take(into, remainingBytes, overheadBytes, limit, maxMessages);
-    this.events.take(into, remainingBytes, overheadBytes, limit, maxMessages);
+    remainingBytes -= this.intents.take(into, remainingBytes, overheadBytes, maxTransmits, maxMessages);
+    remainingBytes -= this.queries.take(into, remainingBytes, overheadBytes, maxTransmits, maxMessages);
+    this.events.take(into, remainingBytes, overheadBytes, maxTransmits, maxMessages);
   }
 
   prune(): void {

@@ -33,7 +33,10 @@ export interface SerfCoreSetup {
   readonly nowMs: number;
 }
 
-/** The announced versions, which are those of a Serf 0.9.4 agent. Always six bytes: with fewer, that agent crashes. */
+/**
+ * The minimum, maximum and current protocol versions of the lower layer (SWIM), then of the upper layer (Serf), as a
+ * Serf 0.9.4 agent announces them. Always six bytes: with fewer, that agent crashes.
+ */
 const versions = Uint8Array.from([1, 5, 2, 2, 5, 5]);
 
 /** The Lamport times in a push/pull and in a snapshot. */
@@ -153,7 +156,9 @@ export class SerfCore {
 
   // ---- time and messages
 
-  /** Returns the deadline for the next `tick`. Call it after every call to another method. */
+  /**
+   * Schedules pending work, and returns the deadline for the next `tick`. Call it after every call to another method.
+   */
   planTick(): number {
     this.#swim.schedulePendingWork();
     return this.#timers.nextDueAtMs;
@@ -163,6 +168,7 @@ export class SerfCore {
   get slackMs(): number {
     const { nextDueAtMs, secondDueAtMs } = this.#timers;
     if (nextDueAtMs !== this.#swim.nextProbeAtMs) return 0;
+    // Do not delay the following timer, and stay well below the lateness that `tick` treats as a process pause.
     return Math.min(secondDueAtMs - nextDueAtMs, this.#timing.probeTimeoutMs / 2);
   }
 
@@ -177,6 +183,7 @@ export class SerfCore {
     this.#timers.run(nowMs);
   }
 
+  /** Processes a received message. */
   step(nowMs: number, from: Endpoint, message: SwimMessage): void {
     this.#setTime(nowMs);
     this.#swim.step(from, message);
@@ -199,7 +206,7 @@ export class SerfCore {
 
   // ---- push/pull
 
-  /** The state of this member for a push/pull. */
+  /** Returns this member's state for a push/pull (a full state exchange). `join` marks the exchange as a join. */
   localState(join: boolean): PushPullState {
     return { join, nodes: this.#swim.table.rows(), serf: makeSerfState(this.#upperLayer) };
   }
@@ -224,6 +231,7 @@ export class SerfCore {
 
   // ---- commands
 
+  /** Announces new tags. Calls `done` once they have been gossiped, or immediately if there are no peers. */
   setTags(nowMs: number, tags: Tags, done: () => void): void {
     this.#setTime(nowMs);
     this.#tags = tags;
@@ -240,6 +248,7 @@ export class SerfCore {
   setAddress(nowMs: number, addr: Uint8Array): void {
     if (this.#leaving.hasStarted) return;
     this.#swim.self.addr = addr;
+    // Announcing the unchanged tags also announces the new address.
     this.setTags(nowMs, this.#tags, () => {});
   }
 
