@@ -26,10 +26,10 @@ export interface TimeLimitOptions {
 
 /**
  * Starts timing a script, and returns a function that throws once it has timed out
- * (docs/design/scripts.md#time-limits). `usedKeyCount` returns the number of distinct keys used so far. Work on new keys is
- * exempt, because their number is limited separately. A script that deletes a large queue thus gets the time it needs,
- * while an endless loop gets only `timeoutMs`. `largestCollectionSize` returns the item count of the largest collection
- * used so far.
+ * (docs/design/scripts.md#time-limits). `usedKeyCount` returns the number of distinct keys used so far. Work on new
+ * keys is exempt, because their number is limited separately. A script that deletes a large queue thus gets the time it
+ * needs, while an endless loop gets only `timeoutMs`. `largestCollectionSize` returns the item count of the largest
+ * collection used so far.
  */
 export function startTimeLimit(
   options: TimeLimitOptions,

@@ -110,7 +110,8 @@ export function rangesAround(
   meters: number,
 ): readonly (readonly [number, number])[] {
   const angle = Math.min(meters / earthRadiusMeters, Math.PI);
-  // `latitudeRadius` and `longitudeRadius` are how far the circle extends from its center, in degrees of latitude and longitude.
+  // `latitudeRadius` and `longitudeRadius` are how far the circle extends from its center, in degrees of latitude and
+  // longitude.
   const latitudeRadius = (angle * 180) / Math.PI;
   const containsPole = Math.abs(latitude) + latitudeRadius >= 90;
   const longitudeRadius = containsPole

@@ -62,8 +62,8 @@ export class BroadcastQueue {
 
   /**
    * Appends as many messages to `into` as fit in `budgetBytes`, allowing `overheadBytes` per message, and returns the
-   * number of bytes used. A message is removed from the queue once it has been taken `maxTransmits` times. `into` grows to
-   * at most `maxMessages`.
+   * number of bytes used. A message is removed from the queue once it has been taken `maxTransmits` times. `into` grows
+   * to at most `maxMessages`.
    */
   take(
     into: SwimMessage[],

@@ -275,8 +275,8 @@ export class Claims {
   }
 
   /**
-   * Refutes a claim about this member with a higher incarnation. Also worsens its health score by 1, because others may have
-   * missed its acks.
+   * Refutes a claim about this member with a higher incarnation. Also worsens its health score by 1, because others may
+   * have missed its acks.
    */
   #refute(accusedIncarnation: number): void {
     const { self, awareness } = this.#context;

@@ -232,7 +232,8 @@ class Parser {
   }
 
   /**
-   * Parses a class such as `\d` or `\p{Greek}`, given the character after the backslash. Returns undefined for other escapes.
+   * Parses a class such as `\d` or `\p{Greek}`, given the character after the backslash. Returns undefined for other
+   * escapes.
    */
   #parseEscapedClass(character: string): CharacterTest | undefined {
     const shorthandClass = Object.hasOwn(shorthandClasses, character) ? shorthandClasses[character] : undefined;
