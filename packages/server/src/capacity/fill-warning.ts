@@ -23,6 +23,7 @@ export const formatMib = (bytes: number): string => `${Number((bytes / 1_048_576
 /** Warns when the data approaches a limit, and at the first rejected write. */
 export class FillWarning {
   readonly #options: FillWarningOptions;
+  /** The earliest time of each kind of warning: that the limit is near, and that writes are being rejected. */
   readonly #nextWarningAtMs = { near: Number.NEGATIVE_INFINITY, refused: Number.NEGATIVE_INFINITY };
   #lastRefusalCount: number;
 
@@ -43,8 +44,11 @@ export class FillWarning {
       nextWarningAtMs.near = Math.min(nextWarningAtMs.near, nowMs + cooldownMs);
       nextWarningAtMs.refused = Math.min(nextWarningAtMs.refused, nowMs + cooldownMs);
     }
-    if (nowMs < nextWarningAtMs[kind] || (kind === 'near' && usedBytes < warningShare * maxBytes)) return;
-    nextWarningAtMs.near = nextWarningAtMs[kind] = nowMs + reminderMs;
+    if (nowMs < nextWarningAtMs[kind]) return;
+    if (kind === 'near' && usedBytes < warningShare * maxBytes) return;
+    nextWarningAtMs[kind] = nowMs + reminderMs;
+    // A warning about rejected writes also postpones the milder warning.
+    nextWarningAtMs.near = nowMs + reminderMs;
     const prefixes = largestPrefixes();
     const headline = kind === 'near' ? 'writes will soon be refused' : 'writes are refused';
     const sentences = [

@@ -3,6 +3,7 @@ import { isLibrariesKey, keyWithoutDatabase } from '@dcache/protocol/commands';
 import type { Store } from '@dcache/store';
 
 const sampleSize = 2_000;
+const maxPrefixBytes = 64;
 const maxReportedPrefixes = 3;
 /**
  * A prefix's second segment is shown only if this many sampled keys share it. Otherwise, it may be an ID or user name.
@@ -20,21 +21,19 @@ const prefixPattern = new RegExp(`^(${segmentPattern})(${segmentPattern})?`);
  * is logged. Scans run in hash order, so the first page is a random sample.
  */
 export function largestPrefixes(store: Pick<Store, 'scanFrom' | 'sizeOf' | 'stats'>): string {
-  const keys = store.scanFrom(0, sampleSize).entries.filter(({ key }) => !isLibrariesKey(key));
+  const sampledEntries = store.scanFrom(0, sampleSize).entries.filter(({ key }) => !isLibrariesKey(key));
   const keyCountByPrefix = new Map<string, number>();
-  const sample = keys.map(({ key }) => {
+  const sample = sampledEntries.map(({ key }) => {
     const [fullPrefix = '', firstSegment = ''] =
-      prefixPattern.exec(fromLatin1(keyWithoutDatabase(key).subarray(0, 64))) ?? [];
+      prefixPattern.exec(fromLatin1(keyWithoutDatabase(key).subarray(0, maxPrefixBytes))) ?? [];
     keyCountByPrefix.set(fullPrefix, (keyCountByPrefix.get(fullPrefix) ?? 0) + 1);
-    return { long: fullPrefix, short: firstSegment, bytes: store.sizeOf(key) };
+    return { fullPrefix, firstSegment, bytes: store.sizeOf(key) };
   });
   const bytesByLabel = new Map<string, number>();
   let sampledBytes = 0;
-  for (const { long: fullPrefix, short: firstSegment, bytes } of sample) {
-    const label =
-      fullPrefix === ''
-        ? 'keys without a common prefix'
-        : `${keyCountByPrefix.get(fullPrefix)! >= minKeysPerPrefix ? fullPrefix : firstSegment}*`;
+  for (const { fullPrefix, firstSegment, bytes } of sample) {
+    const prefix = keyCountByPrefix.get(fullPrefix)! >= minKeysPerPrefix ? fullPrefix : firstSegment;
+    const label = fullPrefix === '' ? 'keys without a common prefix' : `${prefix}*`;
     bytesByLabel.set(label, (bytesByLabel.get(label) ?? 0) + bytes);
     sampledBytes += bytes;
   }
@@ -44,11 +43,10 @@ export function largestPrefixes(store: Pick<Store, 'scanFrom' | 'sizeOf' | 'stat
   const hasMissedMost = expectedBytes > 2 * sampledBytes;
   if (hasMissedMost)
     bytesByLabel.set('a few large keys (find them with redis-cli --memkeys)', expectedBytes - sampledBytes);
+  const totalBytes = hasMissedMost ? expectedBytes : sampledBytes;
   return [...bytesByLabel]
     .sort(([, a], [, b]) => b - a)
     .slice(0, maxReportedPrefixes)
-    .map(
-      ([label, bytes]) => `${label} (${Math.round((100 * bytes) / (hasMissedMost ? expectedBytes : sampledBytes))}%)`,
-    )
+    .map(([label, bytes]) => `${label} (${Math.round((100 * bytes) / totalBytes)}%)`)
     .join(', ');
 }

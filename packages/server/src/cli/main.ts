@@ -30,8 +30,6 @@ export async function main(args: readonly string[], context: ServerContext = {})
   claimHeap();
   if (args[0] === 'dev') return (await import('../solo/dev.js')).dev(args.slice(1));
   useSettingNames(flagNames(args));
-  let server: Server | EngineServer;
-  let logger: PinoLogger;
   try {
     const { action, completion, effective, warnings } = await loadConfiguration(args, process.env, version);
     if (action === 'completion') {
@@ -53,13 +51,9 @@ export async function main(args: readonly string[], context: ServerContext = {})
       for (const warning of warnings) process.stderr.write(`dcache: ${warning}\n`);
       return 0;
     }
-    const format = isTextFormat ? toText : undefined;
-    const output = new LogOutput({ target: standardError(), clock: systemClock, format });
-    process.on('exit', () => output.flushSync());
-    const { default: pino } = await import('pino');
-    logger = pino({ level: logLevel, base: null, timestamp: pino.stdTimeFunctions.isoTime }, output);
+    const { logger, output } = await createLogger(logLevel, isTextFormat);
     for (const warning of warnings) logger.warn({ id: options.id }, warning);
-    server = new ServerClass(options, {
+    const server = new ServerClass(options, {
       ...context,
       logger,
       namesFlags: true,
@@ -83,6 +77,15 @@ export async function main(args: readonly string[], context: ServerContext = {})
     return 1;
   }
   return undefined;
+}
+
+/** Creates a logger that writes to standard error, and whose output is flushed when the process exits. */
+async function createLogger(level: string, isTextFormat: boolean): Promise<{ logger: PinoLogger; output: LogOutput }> {
+  const format = isTextFormat ? toText : undefined;
+  const output = new LogOutput({ target: standardError(), clock: systemClock, format });
+  process.on('exit', () => output.flushSync());
+  const { default: pino } = await import('pino');
+  return { logger: pino({ level, base: null, timestamp: pino.stdTimeFunctions.isoTime }, output), output };
 }
 
 function formatBanner(server: Server | EngineServer, options: ServerOptions): string {
@@ -121,6 +124,7 @@ function handleSignals(server: Server | EngineServer, logger: PinoLogger): void 
   process.on('SIGINT', stop);
   process.on('SIGTERM', () => {
     if (drainStartedAtMs !== undefined) {
+      // A signal that follows the first one closely is treated as a duplicate.
       if (systemClock.monotonicMs() - drainStartedAtMs >= repeatedSignalMs) stop();
       return;
     }

@@ -50,29 +50,29 @@ export function startMessage(
     gossipAddress && !isUnspecified(gossipAddress.host)
       ? formatAddress(gossipAddress.host, gossipAddress.port)
       : `HOST:${gossipAddress?.port}`;
-  const lines: [what: string, where: string][] = [];
+  const lines: [label: string, detail: string][] = [];
   if (http) {
     lines.push(['write', `curl -X PUT -d 'a value'${authFlag} ${url}/greeting`]);
     lines.push(['read', `curl${authFlag} ${url}/greeting`]);
     lines.push(['web UI', `${url}/-/`]);
   }
   if (grpc) lines.push(['client', `dcache-client --addr ${rpcAddr}${serverTlsCertFile ? ' --tls' : ''} servers`]);
-  const flags = redisPorts.flatMap(({ role, flag }) => (ports[role] ? `--${flag} ${ports[role]}` : []));
-  if (flags.length > 0) lines.push(['redis', flags.join(', ')]);
-  const disabled = [http ? [] : 'HTTP, web UI and probes (--http)', grpc ? [] : 'gRPC (--grpc)'].flat();
-  if (disabled.length > 0) lines.push(['off', disabled.join('; ')]);
+  const redisFlags = redisPorts.flatMap(({ role, flag }) => (ports[role] ? `--${flag} ${ports[role]}` : []));
+  if (redisFlags.length > 0) lines.push(['redis', redisFlags.join(', ')]);
+  const disabledProtocols = [http ? [] : 'HTTP, web UI and probes (--http)', grpc ? [] : 'gRPC (--grpc)'].flat();
+  if (disabledProtocols.length > 0) lines.push(['off', disabledProtocols.join('; ')]);
   if (engine) lines.push(['data', `in the engine at ${parseEngine(engine).nodes.map(formatNode).join()}`]);
   else {
     lines.push(['join', `dcache --join ${joinAddress} …`]);
     lines.push(['data', inMemory ? 'in memory' : String(dataDir)]);
     if (maxBytes) lines.push(['limit', formatMib(maxBytes)]);
   }
-  const text = lines.map(([label, detail]) => `  ${label.padEnd(7)} ${detail}\n`).join('');
+  const details = lines.map(([label, detail]) => `  ${label.padEnd(7)} ${detail}\n`).join('');
   const isServing = engine || bootstrap || cluster !== undefined;
   const pendingActivity = join.length > 0 ? 'joining its cluster and listening at' : 'waiting for a cluster at';
   const activity = isServing ? 'serving at' : pendingActivity;
   // If no client protocol is enabled on the RPC port, only peers use it, so show a Redis port instead.
   const redisPort = http || grpc || options.resp ? undefined : redisPorts.map(({ role }) => ports[role]).find(Boolean);
   const address = redisPort ? rpcAddr.replace(/\d+$/, String(redisPort)) : rpcAddr;
-  return `\ndcache ${version}, node ${id}, ${activity} ${address}\n${text}\n`;
+  return `\ndcache ${version}, node ${id}, ${activity} ${address}\n${details}\n`;
 }

@@ -23,7 +23,7 @@ export interface EngineAdminContext extends NodeContext {
 export class EngineAdmin implements AdminHandler {
   readonly diagnostics: Diagnostics;
   readonly #context: EngineAdminContext;
-  #isBusy = false;
+  #isSnapshotInProgress = false;
 
   constructor(context: EngineAdminContext) {
     this.#context = context;
@@ -36,6 +36,7 @@ export class EngineAdmin implements AdminHandler {
     );
   }
 
+  /** Returns the function that stops this node. Rejects if `id` names another node. */
   async leave(id: string | undefined): Promise<() => void> {
     if (id === undefined || id === this.#context.settings.id) return this.#context.stop;
     throw new DcacheError(
@@ -56,15 +57,16 @@ export class EngineAdmin implements AdminHandler {
       const stampMs = store.nowMs;
       const snapshot = store.snapshot();
       return {
+        // An engine has no Raft log, so the snapshot has no log position.
         moment: { entries, liveBytes, id, cluster: undefined, appliedIndex: 0, appliedTerm: 0, stampMs },
         chunks: writeSnapshotFile(snapshot.chunks()),
         close: () => {
           snapshot.close();
-          this.#isBusy = false;
+          this.#isSnapshotInProgress = false;
         },
       };
     } catch (error) {
-      this.#isBusy = false;
+      this.#isSnapshotInProgress = false;
       throw error;
     }
   }
@@ -77,21 +79,21 @@ export class EngineAdmin implements AdminHandler {
     return {
       write: (chunk) => reader.write(chunk),
       finish: async (replace): Promise<RestoreResult> => {
-        const parts = { link, clock, maxValueBytes, write: (command: Command) => cache.write(command) };
-        const { replaced, ...result } = await new EngineRestore(parts, reader.finish()).run(replace);
+        const restoreContext = { link, clock, maxValueBytes, write: (command: Command) => cache.write(command) };
+        const { replaced, ...result } = await new EngineRestore(restoreContext, reader.finish()).run(replace);
         logger.info({ ...result, replaced }, 'restored a snapshot into the engine');
         return result;
       },
       close: () => {
-        this.#isBusy = false;
+        this.#isSnapshotInProgress = false;
       },
     };
   }
 
   /** Marks this node as busy. Throws if another save or restore is running. */
   #beginSnapshotOperation(): void {
-    if (this.#isBusy)
+    if (this.#isSnapshotInProgress)
       throw new DcacheError('busy', 'this node is already saving or restoring a snapshot for another client');
-    this.#isBusy = true;
+    this.#isSnapshotInProgress = true;
   }
 }

@@ -23,6 +23,8 @@ import { fieldsOf, textOf } from './wire/topology.js';
 const keysPerPage = 250;
 const { maxKeyBytes } = defaultLimits;
 
+type DumpedCollection = Exclude<Dumped, { readonly value: Uint8Array }>;
+
 /**
  * Copies an engine's functions and the keys of all its databases into a store. Each key is read atomically, but the
  * copy is not a point-in-time snapshot. Anything that the store cannot hold fails the whole copy, so that a backup is
@@ -64,10 +66,10 @@ export class EngineBackup {
     let cursor = '0';
     do {
       const page = await primary.read(['SCAN', cursor, 'COUNT', `${keysPerPage}`], bulkLane(database));
-      const [next, keys] = page as unknown as readonly [Uint8Array, readonly Uint8Array[]];
+      const [nextCursor, keys] = page as unknown as readonly [Uint8Array, readonly Uint8Array[]];
       const userKeys = keys.filter((key) => database !== 0 || !isCompanionKey(key));
       await Promise.all(userKeys.map((key) => this.#copyKey(database, key)));
-      cursor = textOf(next);
+      cursor = textOf(nextCursor);
     } while (cursor !== '0');
   }
 
@@ -79,13 +81,14 @@ export class EngineBackup {
         `${describeKey(database, key)} cannot be saved: ${reason}; delete it, or use the engine's backup tools`,
       );
     if (!isKeyOf(database, key)) throw unsupportedKey('it starts with a prefix that is reserved for other databases');
+    // In database 0, a value's media type is stored under a separate "companion" key.
     const typeKey = companionKey('type', key);
     const commands = [
       ['DUMP', key],
       ['PTTL', key],
     ];
     const [reply, type] = await Promise.all([
-      link.transact(key, true, commands, bulkLane(database), []),
+      link.transact(key, /* isRead */ true, commands, bulkLane(database), /* watches */ []),
       database === 0 ? link.read(typeKey, ['GET', typeKey], bulkLane(0)) : null,
     ]);
     const [payload, ttlMs] = reply as unknown as readonly [Uint8Array | EngineError | null, number];
@@ -100,6 +103,7 @@ export class EngineBackup {
       throw unsupportedKey((error as Error).message);
     }
     if (!dump) throw unsupportedKey('checksum mismatch');
+    // PTTL is negative for a key that never expires. The store uses 0 for such a key.
     const expiresAtMs = ttlMs < 0 ? 0 : this.#nowMs() + Math.max(1, Number(ttlMs));
     if (prefixedKey.length > maxKeyBytes) throw unsupportedKey('the key is too long');
     this.#add(prefixedKey, dump, Math.min(expiresAtMs, Number.MAX_SAFE_INTEGER), type as Uint8Array | null);
@@ -115,24 +119,29 @@ export class EngineBackup {
       const value = contentType === undefined ? dump.value : typedValue(contentType, dump.value).value;
       isStored = store.set(key, value, { revision, expiresAtMs, flags }) === 'stored';
     } else if (isStored && !('value' in dump)) {
-      const [type, items] = itemsOf(dump);
-      const change: Parameters<Store['edit']>[3] = (draft) => {
-        for (const item of items) {
-          // For a hash field, `score` holds the expiry time, or 0 if there is none.
-          const fieldExpiresAtMs = type === CollectionType.hash ? item.score : 0;
-          if (type === CollectionType.list) draft.insert(draft.size, item.value);
-          else if (!hasExpired(fieldExpiresAtMs, store.nowMs)) draft.put(item);
-          if (fieldExpiresAtMs > store.nowMs) draft.expire(item.member, fieldExpiresAtMs);
-        }
-        return true;
-      };
-      store.edit(key, type, revision, change, expiresAtMs);
+      this.#addCollection(key, dump, revision, expiresAtMs);
     }
     if (!isStored || !this.#isWithinLimit())
       throw new DcacheError(
         'too-large',
         `the engine holds more than ${this.#maxBytes} bytes, which exceeds this node's --max-bytes`,
       );
+  }
+
+  #addCollection(key: Uint8Array, dump: DumpedCollection, revision: number, expiresAtMs: number): void {
+    const store = this.#store;
+    const [type, items] = itemsOf(dump);
+    const change: Parameters<Store['edit']>[3] = (draft) => {
+      for (const item of items) {
+        // For a hash field, `score` holds the expiry time, or 0 if there is none.
+        const fieldExpiresAtMs = type === CollectionType.hash ? item.score : 0;
+        if (type === CollectionType.list) draft.insert(draft.size, item.value);
+        else if (!hasExpired(fieldExpiresAtMs, store.nowMs)) draft.put(item);
+        if (fieldExpiresAtMs > store.nowMs) draft.expire(item.member, fieldExpiresAtMs);
+      }
+      return true;
+    };
+    store.edit(key, type, revision, change, expiresAtMs);
   }
 
   #isWithinLimit(): boolean {
@@ -163,11 +172,13 @@ export class EngineBackup {
         flags: (fields.get('flags') as readonly EngineReply[]).map((flag) => textOf(flag) as FunctionFlag),
       })),
     }));
-    if (libraries.length > 0) this.#add(librariesKey, { value: new FunctionLibraries(libraries).encode() }, 0, null);
+    if (libraries.length === 0) return;
+    const value = new FunctionLibraries(libraries).encode();
+    this.#add(librariesKey, { value }, /* expiresAtMs */ 0, /* storedType */ null);
   }
 }
 
-function itemsOf(dump: Exclude<Dumped, { readonly value: Uint8Array }>): readonly [CollectionType, readonly Item[]] {
+function itemsOf(dump: DumpedCollection): readonly [CollectionType, readonly Item[]] {
   if ('items' in dump) return [dump.collection, dump.items];
   const stream = new Stream(undefined);
   loadDumpedStream(stream, dump.stream);

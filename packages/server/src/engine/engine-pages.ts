@@ -8,7 +8,9 @@ import { metadataScript } from './scripts.js';
 /**
  * Maximum number of SCAN calls per page. If few keys have the prefix, a page can be empty even if more pages follow.
  */
-const maxRounds = 20;
+const maxScansPerPage = 20;
+/** The largest COUNT argument for one SCAN call. */
+const maxScanCount = 1_000;
 const internalPrefix = Buffer.from(internalKeyPrefix);
 
 /** Lists keys by prefix, scanning the engine's servers in turn. A cursor is valid on every dcache node. */
@@ -21,13 +23,14 @@ export class EnginePages implements KeyScan {
     this.#nowMs = nowMs;
   }
 
+  /** Returns up to `limit` keys. Pass an empty cursor to start. The last page returns an empty cursor. */
   async page(prefix: Uint8Array, cursor: string, limit: number): Promise<KeyPage> {
     const nodes = this.#link.primaries();
     let { engineCursor, node, returned } = parseCursor(cursor, nodes);
     const pageKeys: Uint8Array[] = [];
-    let scanCount = Math.min(1_000, limit);
-    for (let round = 0; round < maxRounds && pageKeys.length < limit; round++) {
-      const [next, scannedKeys] = await scanNode(node, engineCursor, prefix, scanCount);
+    let scanCount = Math.min(maxScanCount, limit);
+    for (let round = 0; round < maxScansPerPage && pageKeys.length < limit; round++) {
+      const [nextCursor, scannedKeys] = await scanNode(node, engineCursor, prefix, scanCount);
       const keys = scannedKeys.filter((key) => !returned.has(fingerprintOf(key)));
       const remaining = limit - pageKeys.length;
       // The engine can return more keys than requested. Leave them for the next page, or retry with a smaller count. As
@@ -40,24 +43,27 @@ export class EnginePages implements KeyScan {
         }
         for (const key of keys.slice(0, remaining)) returned.add(fingerprintOf(key));
         return {
-          keys: await this.#describe(keys.slice(0, remaining)),
+          keys: await this.#fetchMetadata(keys.slice(0, remaining)),
           cursor: formatCursor(engineCursor, node, returned),
         };
       }
       pageKeys.push(...keys);
       returned = new Set();
-      engineCursor = next;
+      engineCursor = nextCursor;
+      // SCAN returns the cursor 0 once it has covered the whole server.
       if (engineCursor !== '0') continue;
       const nextNode = nodes[nodes.indexOf(node) + 1];
-      if (!nextNode) return { keys: await this.#describe(pageKeys), cursor: '' };
+      if (!nextNode) return { keys: await this.#fetchMetadata(pageKeys), cursor: '' };
       node = nextNode;
     }
-    return { keys: await this.#describe(pageKeys), cursor: formatCursor(engineCursor, node, returned) };
+    return { keys: await this.#fetchMetadata(pageKeys), cursor: formatCursor(engineCursor, node, returned) };
   }
 
   /** Fetches each key's revision and expiry time. Omits keys that are missing or are not strings. */
-  async #describe(keys: readonly Uint8Array[]): Promise<readonly FoundKey[]> {
-    const replies = await Promise.all(keys.map((key) => this.#link.runScript(metadataScript, true, [key], [])));
+  async #fetchMetadata(keys: readonly Uint8Array[]): Promise<readonly FoundKey[]> {
+    const replies = await Promise.all(
+      keys.map((key) => this.#link.runScript(metadataScript, /* isRead */ true, [key], [])),
+    );
     return replies.flatMap((reply, at) => {
       if (reply === null) return [];
       const [digest, ttlMs] = reply as unknown as readonly [Uint8Array, number];
@@ -74,9 +80,9 @@ async function scanNode(
   scanCount: number,
 ): Promise<[next: string, keys: readonly Uint8Array[]]> {
   const reply = await node.read(['SCAN', engineCursor, 'MATCH', patternOf(prefix), 'COUNT', `${scanCount}`]);
-  const [next, keys] = reply as unknown as readonly [Uint8Array, readonly Uint8Array[]];
+  const [nextCursor, keys] = reply as unknown as readonly [Uint8Array, readonly Uint8Array[]];
   return [
-    Buffer.from(next).toString(),
+    Buffer.from(nextCursor).toString(),
     keys.filter((key) => !internalPrefix.equals(key.subarray(0, internalPrefix.length))),
   ];
 }
@@ -95,6 +101,7 @@ function formatCursor(engineCursor: string, node: EnginePrimary, returned: Reado
   return `${engineCursor}${[...returned].map((fingerprint) => `+${fingerprint}`).join('')}@${node.name}`;
 }
 
+/** Reverses `formatCursor`. Throws if the cursor does not name one of `nodes`. */
 function parseCursor(cursor: string, nodes: readonly EnginePrimary[]): ScanPosition {
   const [, engineCursor = '0', fingerprints = '', name] = /^(\d{1,20})((?:\+[\w-]{11})*)@(.+)$/s.exec(cursor) ?? [];
   const node = cursor === '' ? nodes[0] : nodes.find((node) => node.name === name);
@@ -112,10 +119,7 @@ function fingerprintOf(key: Uint8Array): string {
 
 /** Returns a Redis glob pattern that matches keys with this prefix. */
 function patternOf(prefix: Uint8Array): Uint8Array {
-  return Buffer.from(
-    `${Buffer.from(prefix)
-      .toString('latin1')
-      .replace(/[\\*?[\]^-]/g, '\\$&')}*`,
-    'latin1',
-  );
+  const text = Buffer.from(prefix).toString('latin1');
+  const escaped = text.replace(/[\\*?[\]^-]/g, '\\$&');
+  return Buffer.from(`${escaped}*`, 'latin1');
 }

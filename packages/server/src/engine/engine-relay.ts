@@ -33,7 +33,7 @@ export class EngineRelay implements RespRelay {
   }
 
   async start(): Promise<void> {
-    await this.#link.listener.subscribe('subscribe', queryChannel, (_, message) => this.#onQuery(message));
+    await this.#link.listener.subscribe('subscribe', queryChannel, (_, message) => this.#replyToQuery(message));
     await this.#link.listener.subscribe('subscribe', replyChannelOf(this.#name), (_, message) =>
       this.#onReply(message),
     );
@@ -50,25 +50,26 @@ export class EngineRelay implements RespRelay {
     // In a cluster, PUBLISH counts only one server's subscribers, so the query has to wait for its timeout.
     let expectedReplies = Number.POSITIVE_INFINITY;
     return new Promise((resolve, reject) => {
-      const done = (): void => {
-        cancel();
+      const finish = (): void => {
+        cancelTimeout();
         this.#pending.delete(textOf(id));
         resolve(replies);
       };
       const finishIfComplete = (): void => {
-        if (replies.length >= expectedReplies) done();
+        if (replies.length >= expectedReplies) finish();
       };
-      const cancel = this.#clock.after(replyTimeoutMs, done);
+      const cancelTimeout = this.#clock.after(replyTimeoutMs, finish);
       this.#pending.set(textOf(id), { replies, finishIfComplete });
-      this.#link.read(undefined, ['PUBLISH', queryChannel, message]).then((count) => {
+      // A query changes no data, so it is sent as a read, which may be retried and does not wait for replicas.
+      this.#link.read(undefined, ['PUBLISH', queryChannel, message]).then((subscriberCount) => {
         // One of the subscribers is this node, which does not reply to itself.
-        if (!this.#link.isCluster) expectedReplies = Number(count) - 1;
+        if (!this.#link.isCluster) expectedReplies = Number(subscriberCount) - 1;
         finishIfComplete();
       }, reject);
     });
   }
 
-  #onQuery(message: Uint8Array): void {
+  #replyToQuery(message: Uint8Array): void {
     const [query] = decodeRelayMessages(message);
     const [from, id, ...parts] = query?.parts ?? [];
     if (!from || !id || textOf(from) === this.#name) return;
@@ -79,8 +80,8 @@ export class EngineRelay implements RespRelay {
   }
 
   #onReply(message: Uint8Array): void {
-    const [answer] = decodeRelayMessages(message);
-    const [id, ...parts] = answer?.parts ?? [];
+    const [reply] = decodeRelayMessages(message);
+    const [id, ...parts] = reply?.parts ?? [];
     const query = id && this.#pending.get(textOf(id));
     if (!query) return;
     query.replies.push(parts.map((part) => new Uint8Array(part)));

@@ -65,6 +65,7 @@ export class EngineRestore {
     await this.#restoreLibraries(replace);
     for (const { primary, database } of databases) await primary.write(['FLUSHDB'], bulkLane(database));
     await this.#restoreDumps();
+    // Only the strings in database 0 remain. They are restored with ordinary writes, which preserve media types.
     const valueResult = await new SnapshotRestore({
       write,
       clock,
@@ -73,7 +74,7 @@ export class EngineRestore {
       hasOwnClock: true,
       // The engine does not report which keys it has evicted.
       waitForStore: async () => ({ has: () => true, get: () => undefined, stats: () => new Store().stats() }),
-    }).run(this.#snapshot, false);
+    }).run(this.#snapshot, /* replace */ false);
     const { restored, expired, skipped } = this.#counts;
     return {
       restored: restored + valueResult.restored,
@@ -122,12 +123,12 @@ export class EngineRestore {
   async #restoreDumps(): Promise<void> {
     const entries = this.#snapshot.freeze();
     let batch: (readonly [FrozenEntry, Uint8Array])[] = [];
-    let bytes = 0;
-    const send = async (): Promise<void> => {
+    let batchBytes = 0;
+    const flushBatch = async (): Promise<void> => {
       const results = await Promise.allSettled(batch.map(([entry, payload]) => this.#restoreKey(entry, payload)));
       for (const result of results) if (result.status === 'rejected') throw result.reason;
       batch = [];
-      bytes = 0;
+      batchBytes = 0;
     };
     try {
       for (const entry of entries) {
@@ -136,10 +137,11 @@ export class EngineRestore {
         const isDefaultDatabaseString = !entry.collection && databaseOf(entry.key) === 0;
         if (isEmptyCollection || isDefaultDatabaseString) continue;
         const payload = await this.#dump(entry);
-        bytes += payload.length;
-        if (batch.push([entry, payload]) === maxBatchKeys || bytes >= maxBatchBytes) await send();
+        batchBytes += payload.length;
+        batch.push([entry, payload]);
+        if (batch.length === maxBatchKeys || batchBytes >= maxBatchBytes) await flushBatch();
       }
-      await send();
+      await flushBatch();
     } finally {
       entries.close();
     }
@@ -147,13 +149,15 @@ export class EngineRestore {
 
   async #dump({ collection, value, flags }: FrozenEntry): Promise<Uint8Array> {
     if (!collection) return dumpString(hasTypePrefix(flags) ? splitTyped(value).value : value);
-    for (const steps = dumpCollection(collection); ; ) {
+    const steps = dumpCollection(collection);
+    for (;;) {
       const step = steps.next();
       if (step.done) return step.value;
       if (!this.#slices.checkTimeLeft()) await this.#slices.next();
     }
   }
 
+  /** Moves one key from the snapshot to the engine, unless it has expired or the engine already has it. */
   async #restoreKey({ key: prefixedKey, expiresAtMs }: FrozenEntry, payload: Uint8Array): Promise<void> {
     const { link, clock } = this.#context;
     const database = databaseOf(prefixedKey);
@@ -177,6 +181,7 @@ export class EngineRestore {
   }
 }
 
+/** Adds the required engine versions to an unexpected engine error. Returns other errors unchanged. */
 function withVersionAdvice(subject: string, error: Error): Error {
   if (!(error instanceof DcacheError) || error.code !== 'internal') return error;
   return new DcacheError(

@@ -10,6 +10,8 @@ type DatabaseCount = Pick<StoreStats, 'entries' | 'expiringEntries'> & { readonl
 
 const noEntries: DatabaseCount = { entries: 0, expiringEntries: 0, timedHashes: 0 };
 const refreshIntervalMs = 2_000;
+/** Matches one database's line in INFO, such as `db0:keys=5,expires=2,avg_ttl=0,subexpiry=1`. */
+const keyspacePattern = /^db(\d+):keys=(\d+),expires=(\d+)(?:.*,subexpiry=(\d+))?/gm;
 
 /**
  * Polls the engine's statistics every few seconds for the metrics and the web UI. Logs once when the engine becomes
@@ -23,6 +25,7 @@ export class EngineStats {
   #databases: ReadonlyMap<number, DatabaseCount> = new Map();
   #isRefreshing = false;
   #isUnreachable = false;
+  /** The totals of all primaries, as of the last successful poll. */
   stats: StoreStats = {
     entries: 0,
     expiringEntries: 0,
@@ -61,7 +64,7 @@ export class EngineStats {
         void this.#link.client.discover();
       const infoReplies = await Promise.all(primaries.map(({ read }) => read(['INFO'])));
       const sum = (name: string): number =>
-        infoReplies.reduce<number>((total, text) => total + Number(fieldOf(String(text), name) ?? 0), 0);
+        infoReplies.reduce<number>((total, text) => total + Number(infoFieldOf(String(text), name) ?? 0), 0);
       const databases = countByDatabase(infoReplies.map(String));
       this.#databases = databases;
       const counts = [...databases.values()];
@@ -99,7 +102,7 @@ export class EngineStats {
   }
 }
 
-function fieldOf(info: string, name: string): string | undefined {
+function infoFieldOf(info: string, name: string): string | undefined {
   return new RegExp(`^${name}:(\\S+)`, 'm').exec(info)?.[1];
 }
 
@@ -107,9 +110,7 @@ function fieldOf(info: string, name: string): string | undefined {
 function countByDatabase(infoReplies: readonly string[]): Map<number, DatabaseCount> {
   const databases = new Map<number, DatabaseCount>();
   for (const text of infoReplies)
-    for (const [, database, keys, expires, timed = 0] of text.matchAll(
-      /^db(\d+):keys=(\d+),expires=(\d+)(?:.*,subexpiry=(\d+))?/gm,
-    )) {
+    for (const [, database, keys, expires, timed = 0] of text.matchAll(keyspacePattern)) {
       const { entries, expiringEntries, timedHashes } = databases.get(Number(database)) ?? noEntries;
       databases.set(Number(database), {
         entries: entries + Number(keys),

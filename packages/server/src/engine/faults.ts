@@ -17,37 +17,40 @@ const transientPattern = /^(LOADING|CLUSTERDOWN|MASTERDOWN|READONLY|TRYAGAIN|NOR
 export function classifyError(thrown: unknown, isRead: boolean): Fault {
   if (thrown instanceof DcacheError) return { isTransient: false, error: thrown };
   const cause = thrown instanceof Error ? thrown : new Error(String(thrown));
-  const fault = (isTransient: boolean, code: ConstructorParameters<typeof DcacheError>[0], text: string): Fault => ({
-    isTransient,
+  const permanent = (code: DcacheError['code'], text: string): Fault => ({
+    isTransient: false,
     error: new DcacheError(code, text, { cause }),
   });
-  if (cause instanceof MissingReplicasError) return fault(false, 'unknown-outcome', cause.message);
+  const transient = (code: DcacheError['code'], text: string): Fault => ({
+    isTransient: true,
+    error: new DcacheError(code, text, { cause }),
+  });
+  if (cause instanceof MissingReplicasError) return permanent('unknown-outcome', cause.message);
   if (!(cause instanceof EngineError)) {
     const wasSent = !(cause instanceof EngineLostError) || cause.wasSent;
-    if (isRead || !wasSent) return fault(true, 'no-leader', `the engine cannot be reached: ${cause.message}`);
-    return fault(false, 'unknown-outcome', `the connection to the engine failed during the write (${cause.message})`);
+    if (isRead || !wasSent) return transient('no-leader', `the engine cannot be reached: ${cause.message}`);
+    return permanent('unknown-outcome', `the connection to the engine failed during the write (${cause.message})`);
   }
   const message = errorOfScript(cause.message);
-  const code = /^\w+/.exec(message)?.[0];
+  const engineCode = /^\w+/.exec(message)?.[0];
   if (transientPattern.test(message))
-    return fault(true, 'no-leader', `the engine is temporarily unavailable: ${message}`);
-  switch (code) {
+    return transient('no-leader', `the engine is temporarily unavailable: ${message}`);
+  switch (engineCode) {
     case 'OOM':
-      return fault(false, 'full', `the engine is full: ${message}`);
+      return permanent('full', `the engine is full: ${message}`);
     case 'MISCONF':
-      return fault(false, 'disk-full', `the engine is rejecting writes: ${message}`);
+      return permanent('disk-full', `the engine is rejecting writes: ${message}`);
     case 'BUSY':
-      return fault(false, 'busy', `the engine is busy with a script: ${message}`);
+      return permanent('busy', `the engine is busy with a script: ${message}`);
     case 'CROSSSLOT':
-      return fault(
-        false,
+      return permanent(
         'unsupported',
         'cannot write these keys atomically, because they are on several shards of the engine; give them a common {hash tag}, or write them separately',
       );
     case 'WRONGTYPE':
-      return fault(false, 'bad-argument', `the engine rejected the request: ${message}`);
+      return permanent('bad-argument', `the engine rejected the request: ${message}`);
     default:
-      return fault(false, 'internal', `the engine rejected the request: ${message}`);
+      return permanent('internal', `the engine rejected the request: ${message}`);
   }
 }
 

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import type { RespReply } from '@dcache/protocol/commands';
 import type { Arguments } from '@dcache/redis';
 
-const flag = 'allow-key-locking';
+const lockingFlag = 'allow-key-locking';
 /** Maximum number of cached digests. After an eviction, the client gets NOSCRIPT and resends the script. */
 const maxScripts = 1_000;
 
@@ -28,9 +28,10 @@ export class LockingFlagRewriter {
     if (name === 'eval' || name === 'eval_ro') return args.map((arg, at) => (at === 1 ? this.#stripFlag(arg) : arg));
     if (isScriptLoad(name, args)) return args.map((arg, at) => (at === 2 ? this.#stripFlag(arg) : arg));
     if (this.#digests.size === 0 || !(name === 'script' || name.startsWith('evalsha'))) return args;
-    const digestOf = (digest: Uint8Array): Uint8Array =>
+    const toEngineDigest = (digest: Uint8Array): Uint8Array =>
       this.#digests.get(textOf(digest, sha1HexLength + 1).toLowerCase()) ?? digest;
-    return args.map((arg, at) => (at === 1 || name === 'script' ? digestOf(arg) : arg));
+    // EVALSHA takes one digest, as its first argument. SCRIPT EXISTS takes any number of them.
+    return args.map((arg, at) => (at === 1 || name === 'script' ? toEngineDigest(arg) : arg));
   }
 
   /** Rewrites the engine's reply to use the client's digest. `args` are the client's original arguments. */
@@ -40,13 +41,13 @@ export class LockingFlagRewriter {
 
   /** Removes the flag from the script's `#!` line, and remembers the new digest. */
   #stripFlag(script: Uint8Array): Uint8Array {
-    const line = /^#![^\r\n]*/.exec(textOf(script, maxShebangBytes))?.[0];
-    if (!line?.includes(flag)) return script;
-    const strippedLine = line.replace(/ flags=(\S*)/g, (_, flags: string) => {
-      const others = flags.split(',').filter((name) => name !== flag);
+    const shebang = /^#![^\r\n]*/.exec(textOf(script, maxShebangBytes))?.[0];
+    if (!shebang?.includes(lockingFlag)) return script;
+    const strippedLine = shebang.replace(/ flags=(\S*)/g, (_, flags: string) => {
+      const others = flags.split(',').filter((name) => name !== lockingFlag);
       return others.length === 0 ? '' : ` flags=${others.join()}`;
     });
-    const strippedScript = Buffer.concat([Buffer.from(strippedLine, 'latin1'), script.subarray(line.length)]);
+    const strippedScript = Buffer.concat([Buffer.from(strippedLine, 'latin1'), script.subarray(shebang.length)]);
     if (this.#digests.size >= maxScripts) this.#digests.delete(this.#digests.keys().next().value!);
     this.#digests.set(sha1Of(script), Buffer.from(sha1Of(strippedScript)));
     return strippedScript;

@@ -22,9 +22,9 @@ export class MemoryReturn {
   /** The log's peak size since the last collection. */
   #peakLogBytes = 0;
   #lastLogBytes = 0;
-  /** The number of polls since the store shrank. */
+  /** The number of polls since the store shrank. Infinite if it has never shrunk. */
   #pollsSinceShrink = Number.POSITIVE_INFINITY;
-  #droppedBytes = 0;
+  #droppedBytesAtLastCollection = 0;
 
   constructor(collect: (compacts?: boolean) => void = freeUnused) {
     this.#collect = collect;
@@ -41,7 +41,8 @@ export class MemoryReturn {
     const logDecrease = logBytes === this.#lastLogBytes ? this.#peakLogBytes - logBytes : 0;
     this.#lastBytes = allocatedBytes;
     this.#lastLogBytes = logBytes;
-    if (isSteady && Math.max(0, this.#peakBytes - allocatedBytes) + Math.max(0, logDecrease) >= minShrinkBytes) {
+    const shrinkBytes = Math.max(0, this.#peakBytes - allocatedBytes) + Math.max(0, logDecrease);
+    if (isSteady && shrinkBytes >= minShrinkBytes) {
       this.#peakBytes = 0;
       this.#peakLogBytes = 0;
       this.#pollsSinceShrink = 0;
@@ -58,13 +59,13 @@ export class MemoryReturn {
    * The equivalent of `poll` for reader threads. Call this periodically with the total size of all dropped segments.
    */
   pollDroppedBytes(bytes: number): void {
-    if (bytes - this.#droppedBytes < minShrinkBytes) return;
-    this.#droppedBytes = bytes;
+    if (bytes - this.#droppedBytesAtLastCollection < minShrinkBytes) return;
+    this.#droppedBytesAtLastCollection = bytes;
     this.#collect();
   }
 }
 
-/** Returns spare buffers and garbage to the system. */
+/** Returns spare buffers and garbage to the system. If `compacts` is set, also compacts the heap. */
 export function freeUnused(compacts?: boolean): void {
   emptyBufferPool();
   collectGarbage(compacts === true);

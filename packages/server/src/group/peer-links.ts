@@ -13,6 +13,7 @@ export function createPeers(
   security: Security,
   { guard, clock, logger }: { readonly guard: InputGuard; readonly clock: Clock; readonly logger: Logger },
 ): Peers {
+  // Defined only if peers authenticate by proving that they know a client token.
   const tokens = security.provesPeersByToken ? security.tokens : undefined;
   return new Peers({
     identity: () => ({ ...group.identity(), gossipPort: localNode.mergePort }),
@@ -23,8 +24,8 @@ export function createPeers(
     onLinkUp: (id, time) => group.linkUp(id, time),
     onLinkDown: (id) => group.linkDown(id),
     onForeignNode: (id, foreignNode) => {
-      const member = group.nameOf(id);
-      if (member !== undefined) localNode.poolMerger.mergeAt(member, foreignNode);
+      const memberName = group.nameOf(id);
+      if (memberName !== undefined) localNode.poolMerger.mergeAt(memberName, foreignNode);
     },
     security: {
       keys: () => security.keyring?.keys,
@@ -54,9 +55,7 @@ function addressOf(group: Group, id: number): Address | undefined {
 /** Returns the address at which a node with I/O threads accepts peers on its main thread. It uses the RPC host. */
 function directAddressOf(group: Group, id: number): Address | undefined {
   const gossipMember = group.gossipOf(id);
-  const host =
-    gossipMember?.status === 'alive' && gossipMember.peerPort !== undefined
-      ? parseAddress(gossipMember.rpcAddr)?.host
-      : undefined;
-  return host === undefined ? undefined : { host, port: gossipMember!.peerPort! };
+  if (gossipMember?.status !== 'alive' || gossipMember.peerPort === undefined) return undefined;
+  const host = parseAddress(gossipMember.rpcAddr)?.host;
+  return host === undefined ? undefined : { host, port: gossipMember.peerPort };
 }

@@ -87,7 +87,8 @@ export class RequestGate implements CommandHandler {
   }
 
   /**
-   * Holds or releases new requests. They are held for a few seconds while the node checks whether it may still serve.
+   * Makes new requests wait, or lets them continue. Unlike `suspend`, this rejects nothing. Requests are held for a few
+   * seconds while the node checks whether it may still serve.
    */
   hold(isHeld: boolean): void {
     if (isHeld && this.#state === 'open') this.#holdPromise ??= new Promise((resolve) => (this.#releaseHold = resolve));
@@ -111,7 +112,7 @@ export class RequestGate implements CommandHandler {
   close(reason = 'this node is stopping; try another node'): void {
     this.#closeReason ??= reason;
     this.#state = 'closed';
-    this.hold(false);
+    this.hold(/* isHeld */ false);
     this.onClose();
   }
 
@@ -147,7 +148,10 @@ export class RequestGate implements CommandHandler {
       this.check();
       checkCommand(commandWithTtl, this.#limits);
     } catch (error) {
-      if (this.#holdPromise) return void this.#holdPromise.then(() => this.submit(command, receiver, options));
+      if (this.#holdPromise) {
+        void this.#holdPromise.then(() => this.submit(command, receiver, options));
+        return;
+      }
       // Report asynchronously, because the caller may not expect a result before `submit` returns.
       forwardResult(Promise.reject(error), receiver);
       return;

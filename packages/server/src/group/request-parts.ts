@@ -79,6 +79,7 @@ export function createRequestParts(
   // Appends a no-op, which resolves once all earlier entries are applied.
   const settle = (): Promise<Reply> => groupCommit.append({ type: CommandType.touch, keys: [] });
   const near: NearCaches = new NearCaches({
+    // A node that is not serving requests grants no lease, which 0 indicates.
     grantLease: () => (requests.tryAdmit() ? log.lendLease() : 0),
     isLeader: () => log.isLeader,
     settle,
@@ -141,6 +142,7 @@ function createWritePath(
     clock,
   });
   const volume = new VolumeGate(stateMachine);
+  // If the disk is full, entries that free space are still appended, so that clients can delete keys to recover.
   const propose: Propose = (data, commands) =>
     log.append(data, localNode.openLog.storage.isFull && volume.freesSpace(commands));
   const isThrottled = (): boolean => log.isLeader && log.node.isThrottled;

@@ -19,6 +19,7 @@ export function withEntrySkipping(
   entriesToSkip: readonly string[],
   logger: Logger,
 ): StateMachine<readonly Reply[]> {
+  // A name starts with the entry's index. Comparing that first avoids computing a checksum for every entry.
   const indexes = new Set(entriesToSkip.map((name) => Number.parseInt(name, 10)));
   return {
     apply(entry) {

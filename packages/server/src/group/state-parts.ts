@@ -35,10 +35,12 @@ export function createStateParts(options: PartOptions, hooks: StateHooks): State
     hooks.isStarted() ? voterClocks.agreedMs(log.status().confState.voters, log.id) : undefined,
   );
   const stateMachine = options.makeStateMachine(hooks.onStamp);
-  const periodicTasks = new PeriodicTasks(clock, () => {
+  // Only the leader expires keys, so only it must wake up for the next expiry.
+  const msUntilNextExpiry = (): number => {
     const expiresAtMs = log.isLeader ? stateMachine.store.nextExpiryMs() : undefined;
     return expiresAtMs === undefined ? Number.POSITIVE_INFINITY : expiresAtMs - time.nowMs();
-  });
+  };
+  const periodicTasks = new PeriodicTasks(clock, msUntilNextExpiry);
   const changes = new ChangeFeed({
     maxBytes: settings.watchBytes,
     segmentBytes: options.watchSegmentBytes,

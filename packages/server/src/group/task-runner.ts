@@ -32,9 +32,9 @@ export class TaskRunner {
   /**
    * Calls `compute` on the leader's current state, and appends the write that it returns before any other write. If
    * `compute` returns `read` instead, confirms that the state was current. Resolves to the write's reply, or to
-   * undefined if there was no write. `clients` returns the number of requests waiting for the result.
+   * undefined if there was no write. `countClients` returns the number of requests waiting for the result.
    */
-  async transact(compute: Transact, clients: () => number): Promise<Reply | undefined> {
+  async transact(compute: Transact, countClients: () => number): Promise<Reply | undefined> {
     const { groupCommit, log, stateMachine } = this.#context;
     let term = 0;
     let isReadOnly = false;
@@ -51,13 +51,16 @@ export class TaskRunner {
       const write = compute(find, stampMs);
       isReadOnly = write === 'read';
       if (typeof write !== 'string') return write;
-      // Only the log may expire an entry. Otherwise another node could still return it.
+      // Only the log may expire an entry, or another node could still return it. If the task treated an entry as
+      // expired, append an empty `touch`, which advances log time.
       return isReadOnly && hasExpiredEntry ? { type: CommandType.touch, keys: [] } : undefined;
-    }, clients);
+    }, countClients);
     if (!isReadOnly) return reply;
+    // A committed `touch` already proves that this node was the leader.
+    if (reply) return undefined;
     // The task read current state only if this node is still the leader afterwards. (Raft thesis, section 6.4)
-    if (!reply) await log.readBarrier();
-    if (!reply && log.leaderTerm !== term) throw new NotAppendedError(`term ${term} has ended`);
+    await log.readBarrier();
+    if (log.leaderTerm !== term) throw new NotAppendedError(`term ${term} has ended`);
     return undefined;
   }
 }

@@ -5,18 +5,18 @@ import { asValue, type Find, maxJsonBytes, maxReadBytes, readLimitError, withRea
 import type { Store } from '@dcache/store';
 
 /** Calls `read` on a consistent state of the store, once the consistency level in `options` allows it. */
-type Read = <Result>(options: StoreReadOptions, read: (find: Find) => Result) => Promise<Result>;
+type ReadStore = <Result>(options: StoreReadOptions, read: (find: Find) => Result) => Promise<Result>;
 
 /**
  * Serves HTTP and gRPC reads from a store. Reserves memory for each response first, and returns collections as JSON.
  */
 export class ValueReader {
-  readonly #readStore: Read;
+  readonly #readStore: ReadStore;
   readonly #state: { readonly store: Pick<Store, 'peekMeta' | 'sizeOf'> };
 
   /** `state.store` may be replaced between reads. */
-  constructor(read: Read, state: { readonly store: Pick<Store, 'peekMeta' | 'sizeOf'> }) {
-    this.#readStore = read;
+  constructor(readStore: ReadStore, state: { readonly store: Pick<Store, 'peekMeta' | 'sizeOf'> }) {
+    this.#readStore = readStore;
     this.#state = state;
   }
 
@@ -31,7 +31,10 @@ export class ValueReader {
     return this.#readStore({ ...options, keys: () => keys }, (find) => this.findMany(keys, find, options.admit));
   }
 
-  /** Reads the current state. The caller must ensure that this state is recent enough. */
+  /**
+   * Reads the current state, which the caller must know to be recent enough. `admit` reserves memory for the response,
+   * or throws.
+   */
   findMany(keys: readonly Uint8Array[], find: Find, admit: ReadOptions['admit']): readonly (Found | undefined)[] {
     const bytes = keys.reduce((sum, key) => sum + this.sizeOf(key), 0);
     // Check this first, so that an oversized request does not wait for memory that it may not use.

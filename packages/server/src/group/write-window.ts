@@ -16,12 +16,13 @@ export class WriteWindow<Write extends { readonly bytes: number }> {
     this.#start = start;
   }
 
+  /** Starts the write now if it fits and no other write is waiting. Otherwise, queues it. */
   add(write: Write): void {
     if (this.#headIndex < this.#queue.length || !this.#fits(write)) this.#queue.push(write);
-    else this.#begin(write);
+    else this.#reserveAndStart(write);
   }
 
-  /** Releases a write's share of the window. Call this exactly once per started write. */
+  /** Frees a write's bytes, and starts the queued writes that now fit. Call this exactly once per started write. */
   end({ bytes }: Write): void {
     this.#inFlightBytes -= bytes;
     // Guard against reentry, because starting a write can complete it synchronously.
@@ -32,7 +33,7 @@ export class WriteWindow<Write extends { readonly bytes: number }> {
         const write = this.#queue[this.#headIndex]!;
         // Clear the slot, so that the write's value can be garbage collected.
         this.#queue[this.#headIndex++] = undefined;
-        this.#begin(write);
+        this.#reserveAndStart(write);
       }
     } finally {
       this.#isDrainingQueue = false;
@@ -48,7 +49,7 @@ export class WriteWindow<Write extends { readonly bytes: number }> {
     return this.#inFlightBytes === 0 || this.#inFlightBytes + bytes <= this.#maxBytes;
   }
 
-  #begin(write: Write): void {
+  #reserveAndStart(write: Write): void {
     this.#inFlightBytes += write.bytes;
     this.#start(write);
   }

@@ -54,7 +54,7 @@ export function assessCluster(facts: ClusterFacts): Assessment {
     mayFailOver: (id) => memberOf(id).isInMemory && memberOf(id).backup.reachesStore,
     reachesStore: (id) => memberOf(id).backup.reachesStore,
   });
-  const voters = confState.voters.map(memberOf).filter(({ isAlive, isConnected }) => isAlive && isConnected);
+  const connectedVoters = confState.voters.map(memberOf).filter(({ isAlive, isConnected }) => isAlive && isConnected);
   const problems = new Map<number, MemberProblem>();
   const warnings: string[] = [];
   for (const member of members) {
@@ -62,8 +62,8 @@ export function assessCluster(facts: ClusterFacts): Assessment {
     if (problem) problems.set(member.id, problem);
     if (warning) warnings.push(warning);
   }
-  for (const [at, voter] of voters.entries())
-    for (const other of voters.slice(at + 1).filter(({ id }) => !areLinked(voter.id, id))) {
+  for (const [at, voter] of connectedVoters.entries())
+    for (const other of connectedVoters.slice(at + 1).filter(({ id }) => !areLinked(voter.id, id))) {
       warnings.push(`${voter.name} and ${other.name} cannot reach each other; check the network between them`);
       for (const { id } of [voter, other]) if (!problems.has(id)) problems.set(id, 'broken link');
     }
@@ -82,8 +82,8 @@ export function assessCluster(facts: ClusterFacts): Assessment {
 function outageOf(facts: ClusterFacts): string | undefined {
   const voters = facts.members.filter(({ id }) => facts.confState.voters.includes(id));
   if (facts.isOutOfSpace) {
-    const { length } = voters.filter(({ hasRoom, isConnected }) => hasRoom && isConnected);
-    return `${length} of ${voters.length} voters have free disk space, so the cluster rejects writes; free up space or expand the volumes`;
+    const votersWithSpace = voters.filter(({ hasRoom, isConnected }) => hasRoom && isConnected);
+    return `${votersWithSpace.length} of ${voters.length} voters have free disk space, so the cluster rejects writes; free up space or expand the volumes`;
   }
   if (!facts.hasQuorum)
     return 'the cluster cannot accept writes, because the leader cannot reach a majority of the voters';

@@ -108,7 +108,7 @@ export class ClusterHealth {
 
   onConnect(id: number): void {
     this.#sentReports.delete(id);
-    this.#send((to) => to === id);
+    this.#sendReport((to) => to === id);
   }
 
   onDisconnect(id: number): void {
@@ -117,14 +117,15 @@ export class ClusterHealth {
 
   /** Call this when the leader or the members have changed. Connects to new receivers. */
   onMembersChange(): void {
-    this.#send((to) => this.#receivedReports.has(to) || !this.#sentReports.has(to));
+    this.#sendReport((to) => this.#receivedReports.has(to) || !this.#sentReports.has(to));
   }
 
   /** Sends the report of this node if it has changed. */
   update(): void {
-    if (this.#receivedReports.size > 0) this.#send((to) => this.#receivedReports.has(to));
+    if (this.#receivedReports.size > 0) this.#sendReport((to) => this.#receivedReports.has(to));
   }
 
+  /** Runs once per interval. Samples the members' progress, drops outdated reports, and sends this node's report. */
   #tick(): void {
     const { log } = this.#options;
     const { progress, commitIndex, appliedIndex, lastIndex } = log.status();
@@ -134,25 +135,26 @@ export class ClusterHealth {
       if (++received.age > maxMissedIntervals) this.#receivedReports.delete(id);
     const isReceiving = ({ id, matchIndex }: MemberProgress): boolean =>
       matchIndex < lastIndex && this.#transferringIds.has(id);
-    const indexes = progress
+    const matchIndexes = progress
       .filter((member) => !isReceiving(member))
       .map(({ id, matchIndex }) => [id, matchIndex] as const);
-    this.#stalls.observe(indexes, lastIndex);
+    this.#stalls.observe(matchIndexes, lastIndex);
     const awaitsTransfer = progress.some((member) => !member.isLearner && isReceiving(member));
     if (!log.isLeader || awaitsTransfer) this.#commits.reset();
     else this.#commits.observe(commitIndex, lastIndex);
     this.#transferringIds.clear();
     this.#sentReports.clear();
-    this.#send(() => true);
+    this.#sendReport(() => true);
   }
 
   /** Sends this node's report to the selected partners, unless they already got the same report in this interval. */
-  #send(shouldSendTo: (id: number) => boolean): void {
+  #sendReport(shouldSendTo: (id: number) => boolean): void {
     const isRunning = this.#stopTimer !== undefined;
     if (!isRunning) return;
     const { log, links, backup } = this.#options;
     const status = log.status();
     const voters = votersOf(status);
+    // The leader reports to all members, another voter to all voters, and a learner only to the leader.
     const followerPartners = voters.includes(log.id) ? voters : [log.leader()];
     const partners = log.isLeader ? membersOf(status) : followerPartners;
     const receivers = partners.filter((id) => id !== log.id && shouldSendTo(id) && !this.#predatesReports(id));
@@ -191,20 +193,21 @@ export class ClusterHealth {
       const isSelf = id === log.id;
       const member = liveMembers.get(id);
       const report = this.#reportOf(id);
-      const progress = status.progress.find((member) => member.id === id);
+      const progress = status.progress.find((entry) => entry.id === id);
       const isHealthAssumed = !isSelf && !report && (this.#predatesReports(id) || !log.isLeader);
       const hasConnection = (): boolean =>
         !log.isLeader || (member !== undefined && links.ensureConnected(id, member.name));
       const heard = isSelf ? [...this.#receivedReports.keys()] : report?.heard;
       const { disk, diskMib = Number.POSITIVE_INFINITY } = member ? announcementOf(member) : {};
       const peerBackup = isHealthAssumed ? { ...health, problem: undefined } : (report?.backup ?? noBackup);
-      const limitsVolume = isVolumeFull && (voters.length === 1 ? isSelf : diskMib * mib <= volume.maxBytes);
+      // When the cluster's volume limit is reached, blame the members whose capacity does not exceed that limit.
+      const isVolumeBottleneck = isVolumeFull && (voters.length === 1 ? isSelf : diskMib * mib <= volume.maxBytes);
       return {
         id,
         name: nameOf(id) ?? String(id),
         isAlive: isSelf || member !== undefined,
         isConnected: isSelf || (isHealthAssumed ? hasConnection() : report !== undefined),
-        hasRoom: !limitsVolume && (isSelf ? !status.isDiskFull : progress?.hasRoom !== false),
+        hasRoom: !isVolumeBottleneck && (isSelf ? !status.isDiskFull : progress?.hasRoom !== false),
         isStuck: report?.isStuck ?? false,
         isLogStalled: this.#stalls.isStalled(id, progress?.matchIndex),
         hasReportFrom: (other) =>
@@ -230,6 +233,7 @@ export class ClusterHealth {
   /** Whether the leader is connected to a majority. Raft itself notices the loss only after an election timeout. */
   #hasQuorum({ id: self, confState, forsaken }: RaftStatus): boolean {
     const { links, nameOf } = this.#options;
+    // "Forsaken" voters have been declared lost, and no longer count toward the quorum.
     const voters = confState.voters.filter((id) => !forsaken.has(id));
     const silent = voters.filter((id) => id !== self && !this.#receivedReports.has(id));
     const areMinority = (ids: readonly number[]): boolean => ids.length === 0 || 2 * ids.length < voters.length;

@@ -110,7 +110,8 @@ function readAssessment(reader: ByteReader): Assessment {
 }
 
 function readExtension(reader: ByteReader, assessment: Assessment): Assessment {
-  const outage = reader.text();
+  const diskOutage = reader.text();
   const problems = new Map(reader.many(() => [reader.u64(), reader.text() as MemberProblem] as const));
-  return { ...assessment, ...(outage && { outage, isOutOfSpace: true }), problems };
+  if (diskOutage === '') return { ...assessment, problems };
+  return { ...assessment, outage: diskOutage, isOutOfSpace: true, problems };
 }

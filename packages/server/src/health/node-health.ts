@@ -46,7 +46,9 @@ export class NodeHealth {
     const { id, leader, term, commitIndex, appliedIndex, appliedTerm } = this.#status();
     this.#unheardCount = report && !report.heard.includes(id) ? this.#unheardCount + 1 : 0;
     // A leader running version 0.10.0 does not report its applied index.
-    this.#appliedLag.observe(appliedIndex, leader === id ? 0 : (report?.appliedIndex ?? commitIndex));
+    const leaderIndex = report?.appliedIndex ?? commitIndex;
+    // A target of 0 is always met. The leader cannot lag behind itself, and a term without a leader has no entries.
+    this.#appliedLag.observe(appliedIndex, leader === id ? 0 : leaderIndex);
     this.#termLag.observe(appliedTerm, leader === undefined ? 0 : term);
   }
 }

@@ -7,7 +7,7 @@ import type { RelayedProtocol } from './messages.js';
 /** Flow control window: how many client bytes the main thread may hold before the client is paused. */
 const windowBytes = 65_536;
 /** Bytes written to the client are acknowledged to the main thread in batches of at least this size. */
-const ackBytes = 8_192;
+const minAckBytes = 8_192;
 
 export interface RelayOptions extends RelayEvents {
   /** Called when a peer connection has authenticated. */
@@ -25,8 +25,8 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
   /** Client bytes that the main thread has not consumed yet. */
   #unacknowledgedBytes = 0;
   /** Bytes written to the client since the last acknowledgment to the main thread. */
-  #writtenBytes = 0;
-  #hasEnded = false;
+  #writtenBytesSinceAck = 0;
+  #hasOutputEnded = false;
   /** If set, the relay outlives its socket, and the owner must call `close`. */
   keepsOpen = false;
 
@@ -53,6 +53,7 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
     return this.#unacknowledgedBytes >= windowBytes;
   }
 
+  /** Passes the client's input to the main thread. */
   send(bytes: Uint8Array): void {
     this.#sentBytes += bytes.length;
     this.#unacknowledgedBytes += bytes.length;
@@ -68,6 +69,7 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
     this.#link.send(['end', this.id]);
   }
 
+  /** Writes the main thread's output to the client. */
   receive(bytes: Uint8Array): void {
     this.#socket.write(bytes, () => this.#acknowledgeWritten(bytes.length));
   }
@@ -78,14 +80,15 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
   }
 
   receiveEnd(): void {
-    this.#hasEnded = true;
+    this.#hasOutputEnded = true;
+    // Nothing new was written, but any bytes below the batch size must be acknowledged now.
     this.#acknowledgeWritten(0);
     this.#options.onEnd();
   }
 
   receiveClose(): void {
     // After a graceful end, flush the last responses before closing.
-    if (this.#hasEnded) this.#socket.destroySoon();
+    if (this.#hasOutputEnded) this.#socket.destroySoon();
     else this.#socket.destroy();
   }
 
@@ -99,11 +102,11 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
   }
 
   #acknowledgeWritten(bytes: number): void {
-    this.#writtenBytes += bytes;
+    this.#writtenBytesSinceAck += bytes;
     // After the end, acknowledge every byte, because the main thread is waiting for the output to be flushed.
-    if (this.#writtenBytes < (this.#hasEnded ? 1 : ackBytes)) return;
-    this.#link.send(['accepted', this.id, this.#writtenBytes]);
-    this.#writtenBytes = 0;
+    if (this.#writtenBytesSinceAck < (this.#hasOutputEnded ? 1 : minAckBytes)) return;
+    this.#link.send(['accepted', this.id, this.#writtenBytesSinceAck]);
+    this.#writtenBytesSinceAck = 0;
   }
 }
 

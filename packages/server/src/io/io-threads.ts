@@ -43,7 +43,7 @@ export class IoThreads implements ClientPort {
   /** The latest report from each running thread. */
   readonly #reports = new Map<number, ThreadReport>();
   /** The accumulated counters of threads that have exited. */
-  #pastCounts: MuxStats = sumOfPorts([]);
+  #exitedThreadCounts: MuxStats = sumOfPorts([]);
   /** The addresses that the threads are listening on. Empty while the port is closed. */
   readonly #addresses: [host: string, port: number][] = [];
   readonly #gate: ReadGate;
@@ -53,8 +53,9 @@ export class IoThreads implements ClientPort {
     this.#options = options;
     const { port, settings } = options;
     this.#gate = new ReadGate(options.group.requests, options.clock);
-    this.#state = SharedState.create(settings.ioThreads + 2);
-    this.#peerMux = makePort({ ...port, ...noClients, counts: this.#state.countersFor(settings.ioThreads + 1) });
+    const gossipPortSlot = settings.ioThreads + 1;
+    this.#state = SharedState.create(gossipPortSlot + 1);
+    this.#peerMux = makePort({ ...port, ...noClients, counts: this.#state.countersFor(gossipPortSlot) });
     if (options.resp)
       options.resp.onMainThreadRequired = (isRequired) => {
         this.#state.holdsCommands = isRequired;
@@ -106,7 +107,11 @@ export class IoThreads implements ClientPort {
     // List the main thread first, then the I/O threads.
     const slots = [ioThreads, ...Array(ioThreads).keys()];
     return {
-      ...sumOfPorts([this.#peerMux.stats(), this.#pastCounts, ...[...this.#reports.values()].map(({ port }) => port)]),
+      ...sumOfPorts([
+        this.#peerMux.stats(),
+        this.#exitedThreadCounts,
+        ...[...this.#reports.values()].map(({ port }) => port),
+      ]),
       open: this.#state.total(Count.open),
       threads: { serving, clients: slots.map((slot) => this.#state.at(slot, Count.clients)) },
     };
@@ -127,6 +132,7 @@ export class IoThreads implements ClientPort {
     this.#broadcast('reload');
   }
 
+  /** Tells the threads to ask their clients to reconnect to another node. */
   leave(): void {
     this.#broadcast('leave');
   }
@@ -152,7 +158,7 @@ export class IoThreads implements ClientPort {
     this.#threads.delete(slot);
     this.#state.clear(slot);
     const report = this.#reports.get(slot);
-    if (report) this.#pastCounts = sumOfPorts([this.#pastCounts, report.port]);
+    if (report) this.#exitedThreadCounts = sumOfPorts([this.#exitedThreadCounts, report.port]);
     this.#reports.delete(slot);
     if (this.#threads.size > 0) return;
     this.#stopPublishing?.();
@@ -192,10 +198,14 @@ export class IoThreads implements ClientPort {
     return thread;
   }
 
+  /**
+   * Passes a connection that an I/O thread has relayed to its protocol server. `onProven` reports that a peer has
+   * authenticated.
+   */
   #accept({ protocol }: RelayedClient, relayedSocket: RelayedSocket, onProven: () => void): void {
     const { port } = this.#options;
     const socket = port.guard.guardSocket(relayedSocket as unknown as Socket);
-    if (protocol === 'peer') return port.peers(socket, onProven, true);
+    if (protocol === 'peer') return port.peers(socket, onProven, /* isRelayed */ true);
     const accept = { grpc: port.grpc, http: port.http, resp: port.resp, long: port.longTarget }[protocol];
     if (accept) accept(socket);
     else socket.destroy();

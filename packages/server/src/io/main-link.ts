@@ -54,7 +54,7 @@ export class MainLink {
   /** Pending writes, reads and barriers, keyed by request ID. */
   readonly #pendingRequests = new Map<number, PendingRequest>();
   /** The encoded writes of the current event loop turn. */
-  #writer: ByteWriter | undefined;
+  #writeBatch: ByteWriter | undefined;
   /** The barrier shared by this turn's reads, its request ID, and the number of those reads. */
   #barrier: Promise<void> | undefined;
   #barrierId = 0;
@@ -62,13 +62,16 @@ export class MainLink {
   #lastId = 0;
 
   constructor(post: (messages: readonly ToMain[]) => void) {
-    this.#outbox = new Outbox(post, () => {
-      if (this.#writer) this.send(['writes', compact(this.#writer.finish())]);
-      this.#writer = undefined;
-      if (this.#barrier) this.send(['barrier', this.#barrierId, this.#barrierReads]);
-      this.#barrier = undefined;
-      this.#barrierReads = 0;
-    });
+    this.#outbox = new Outbox(post, () => this.#sendBatches());
+  }
+
+  /** Adds this turn's writes and barrier request to the outbox, just before it is flushed. */
+  #sendBatches(): void {
+    if (this.#writeBatch) this.send(['writes', compact(this.#writeBatch.finish())]);
+    this.#writeBatch = undefined;
+    if (this.#barrier) this.send(['barrier', this.#barrierId, this.#barrierReads]);
+    this.#barrier = undefined;
+    this.#barrierReads = 0;
   }
 
   send(message: ToMain): void {
@@ -87,6 +90,7 @@ export class MainLink {
     this.send(['data', id, compact(bytes)]);
   }
 
+  /** Stops passing the main thread's messages to a relayed connection or call. */
   forget(id: number): void {
     this.#targets.delete(id);
   }
@@ -99,8 +103,8 @@ export class MainLink {
       return Promise.reject(error);
     }
     const requestId = ++this.#lastId;
-    this.#writer ??= new ByteWriter(4_096);
-    writeNumbered(this.#writer, requestId, timeoutMs, command);
+    this.#writeBatch ??= new ByteWriter(4_096);
+    writeNumbered(this.#writeBatch, requestId, timeoutMs, command);
     this.#outbox.schedule();
     return this.#awaitResponse(requestId);
   }

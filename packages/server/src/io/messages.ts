@@ -91,6 +91,7 @@ export interface ThreadReport {
 /** The messages to a `RelayEnd`. */
 type ToRelayEnd =
   | readonly [type: 'data', id: number, bytes: Uint8Array]
+  /** Acknowledges that this many bytes were consumed. See `RelayEnd.onAcknowledged`. */
   | readonly [type: 'accepted', id: number, bytes: number]
   | readonly [type: 'end', id: number]
   | readonly [type: 'close', id: number];

@@ -31,10 +31,11 @@ export class RelayedSocket extends Duplex implements RelayEnd {
   /** Received bytes that have not been acknowledged to the I/O thread yet. */
   #unacknowledgedInputBytes = 0;
   #unacknowledgedOutputBytes = 0;
+  /** The callback of a `_write` or `_final` that is waiting for the I/O thread to acknowledge output. */
   #pendingWriteCallback: (() => void) | undefined;
   #timeoutMs = 0;
   #timer: NodeJS.Timeout | undefined;
-  #isClosed = false;
+  #wasClosedByIoThread = false;
   /** Whether `finish` is delayed until the I/O thread has sent the last bytes. A shutdown would otherwise lose them. */
   #isFlushing = false;
 
@@ -52,7 +53,9 @@ export class RelayedSocket extends Duplex implements RelayEnd {
     this.#refreshTimeout();
     this.receivedBytes += bytes.length;
     this.#unacknowledgedInputBytes += bytes.length;
-    if (this.push(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))) this.#acknowledge();
+    const wantsMore = this.push(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
+    // Under backpressure, the acknowledgment waits for `_read`, so that the I/O thread pauses the client.
+    if (wantsMore) this.#acknowledgeInputIfDue();
   }
 
   /** Handles a half-close by the client. */
@@ -62,7 +65,7 @@ export class RelayedSocket extends Duplex implements RelayEnd {
 
   /** Handles the end of the connection or of its I/O thread. */
   receiveClose(): void {
-    this.#isClosed = true;
+    this.#wasClosedByIoThread = true;
     this.destroy();
   }
 
@@ -113,7 +116,7 @@ export class RelayedSocket extends Duplex implements RelayEnd {
   }
 
   override _read(): void {
-    this.#acknowledge();
+    this.#acknowledgeInputIfDue();
   }
 
   override _write(chunk: Buffer, _encoding: BufferEncoding, callback: () => void): void {
@@ -138,11 +141,11 @@ export class RelayedSocket extends Duplex implements RelayEnd {
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
     clearTimeout(this.#timer);
-    if (!this.#isClosed) this.#send(['close', this.id]);
+    if (!this.#wasClosedByIoThread) this.#send(['close', this.id]);
     done(error);
   }
 
-  #acknowledge(): void {
+  #acknowledgeInputIfDue(): void {
     if (this.#unacknowledgedInputBytes < ackBytes) return;
     this.#send(['accepted', this.id, this.#unacknowledgedInputBytes]);
     this.#unacknowledgedInputBytes = 0;

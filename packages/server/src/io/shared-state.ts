@@ -13,7 +13,7 @@ const slotBytes = 64;
 const slotWords = slotBytes / Int32Array.BYTES_PER_ELEMENT;
 /** Indexes of the header's 32-bit flags. */
 const Flag = { hasData: 0, holdsCommands: 1 } as const;
-/** Indexes of the header's 64-bit numbers. */
+/** Indexes of the header's 64-bit numbers, which follow the flags. The log offset is log time minus `sharedMs()`. */
 const logOffsetIndex = 2;
 const slowFloorIndex = 3;
 
@@ -38,8 +38,8 @@ export class SharedState {
     this.#numbers = new SharedNumbers(buffer);
   }
 
-  static create(threads: number): SharedState {
-    return new SharedState(new SharedArrayBuffer(headerBytes + threads * slotBytes));
+  static create(slotCount: number): SharedState {
+    return new SharedState(new SharedArrayBuffer(headerBytes + slotCount * slotBytes));
   }
 
   /** Whether this node has data that `local` reads may see. */
@@ -69,7 +69,7 @@ export class SharedState {
     this.#numbers.store(logOffsetIndex, nowMs - sharedMs());
   }
 
-  /** The main thread's `SlowLog.floorMs`. */
+  /** The duration below which the main thread's slow log ignores a request. See `SlowLog.floorMs`. */
   get slowFloorMs(): number {
     return this.#numbers.load(slowFloorIndex);
   }
@@ -80,6 +80,7 @@ export class SharedState {
 
   /** Returns the connection count across all threads. */
   total(count: Count): number {
+    // Every slot's counter reports the same total.
     return this.counterFor(0, count).total;
   }
 

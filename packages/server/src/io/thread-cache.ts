@@ -38,7 +38,8 @@ export interface ThreadCacheOptions {
 export class ThreadCache implements CommandHandler {
   readonly #options: ThreadCacheOptions;
   readonly #viewLeased: FindView;
-  #barrier: Promise<void> | undefined;
+  /** The barrier shared by this turn's reads, and the promise that `views` returns for it. */
+  #lastBarrier: Promise<void> | undefined;
   #viewsAfterBarrier: Promise<FindView> | undefined;
 
   constructor(options: ThreadCacheOptions) {
@@ -51,15 +52,15 @@ export class ThreadCache implements CommandHandler {
     if (level === ReadLevel.local) return this.#options.state.hasData ? this.#view : undefined;
     if (level === ReadLevel.lease && this.#options.lease.checkOpen()) return this.#viewLeased;
     const barrier = this.#options.link.barrier();
-    if (barrier !== this.#barrier) {
-      this.#barrier = barrier;
+    if (barrier !== this.#lastBarrier) {
+      this.#lastBarrier = barrier;
       this.#viewsAfterBarrier = barrier.then(() => this.#view);
     }
     return this.#viewsAfterBarrier;
   }
 
   write(command: Command, options?: RequestOptions): Promise<Reply> {
-    return this.#options.link.write(command, this.#timeoutMs(options));
+    return this.#options.link.write(command, this.#remainingMs(options));
   }
 
   async read(key: Uint8Array, options: ReadOptions = {}): Promise<Found | undefined> {
@@ -85,6 +86,7 @@ export class ThreadCache implements CommandHandler {
     return localRead.result;
   }
 
+  /** Gives Redis commands direct access to the shared store's reader. */
   get inspector(): SharedReader {
     return this.#options.reader;
   }
@@ -119,9 +121,10 @@ export class ThreadCache implements CommandHandler {
   async #readOnMainThread(keys: readonly Uint8Array[], options: ReadOptions): Promise<readonly (Found | undefined)[]> {
     const { link } = this.#options;
     const { level, admit } = options;
-    for (let maxBytes = admit ? smallBytes : Number.POSITIVE_INFINITY; ; )
+    let maxBytes = admit ? smallBytes : Number.POSITIVE_INFINITY;
+    for (;;)
       try {
-        return await link.read(keys, level, this.#timeoutMs(options), maxBytes);
+        return await link.read(keys, level, this.#remainingMs(options), maxBytes);
       } catch (error) {
         if (!(error instanceof ValuesTooLargeError)) throw error;
         maxBytes = error.bytes;
@@ -134,7 +137,7 @@ export class ThreadCache implements CommandHandler {
     return [];
   }
 
-  #timeoutMs({ deadlineMs = Number.POSITIVE_INFINITY }: RequestOptions = {}): number {
+  #remainingMs({ deadlineMs = Number.POSITIVE_INFINITY }: RequestOptions = {}): number {
     return deadlineMs === Number.POSITIVE_INFINITY ? deadlineMs : deadlineMs - this.#options.clock.monotonicMs();
   }
 
@@ -153,9 +156,9 @@ export class ThreadCache implements CommandHandler {
 
   readonly #view: FindView = (key) => {
     const found = this.#options.reader.view(key);
-    if (found === 'ask') return found;
+    if (found === undefined || found === 'ask') return found;
     // Let the main thread decide about an entry that may have expired.
-    return unlessExpired(found, this.#maxLogTimeMs) ?? (found && 'ask');
+    return unlessExpired(found, this.#maxLogTimeMs) ?? 'ask';
   };
 }
 

@@ -51,7 +51,7 @@ export class ThreadHandle {
   /** The relayed connections and calls that the main thread is serving, by ID. */
   readonly #targets = new Map<number, RelayEnd>();
   /** One object per gRPC connection, which identifies the connection to its calls and counts them. */
-  readonly #connections = new Map<number, { calls: number }>();
+  readonly #grpcConnections = new Map<number, { calls: number }>();
   /** RESP connections that were active during this event loop turn and may now be idle. */
   readonly #idleCandidates = new Set<RelayedSocket>();
   #outcomes: [requestId: number, outcome: Outcome][] = [];
@@ -59,7 +59,7 @@ export class ThreadHandle {
   #reportCallbacks: (() => void)[] = [];
   #hasEnded = false;
   /** The highest revision among the writes that the I/O thread has submitted directly. */
-  #revision = 0;
+  #highestWriteRevision = 0;
 
   constructor(options: ThreadHandleOptions) {
     this.#options = options;
@@ -90,27 +90,14 @@ export class ThreadHandle {
   }
 
   readonly #handlers: Handlers<ToMain> = {
-    open: (id, client) => this.#open(id, client),
+    open: (id, client) => this.#openConnection(id, client),
     call: (id, call) => this.#openCall(id, call),
     data: (id, bytes) => this.#updateTarget(id, (target) => this.#receive(target, bytes)),
     accepted: (id, bytes) => this.#updateTarget(id, (target) => target.onAcknowledged(bytes)),
     end: (id) => this.#targets.get(id)?.receiveEnd(),
     close: (id) => this.#targets.get(id)?.receiveClose(),
     failed: (id) => this.#updateTarget(id, (target) => respConnectionOf(target)?.failPipeline()),
-    writes: (bytes) => {
-      for (const { requestId, timeoutMs, command } of decodeWrites(bytes))
-        this.#options.requests.submit(
-          command,
-          {
-            resolve: (reply) => {
-              this.#revision = Math.max(this.#revision, reply.revision);
-              this.#settle(requestId, reply);
-            },
-            reject: (error) => this.#settle(requestId, toDcacheError(error)),
-          },
-          this.#deadlineOf(timeoutMs),
-        );
-    },
+    writes: (bytes) => this.#submitWrites(bytes),
     barrier: (requestId, reads) =>
       this.#options.gate.waitForBarrier(reads, (hasPassed) => this.send(['barrierResult', requestId, hasPassed])),
     renew: () => this.#options.renewLease(),
@@ -165,7 +152,7 @@ export class ThreadHandle {
     for (const callback of this.#reportCallbacks.splice(0)) callback();
   }
 
-  #open(id: number, client: RelayedClient): void {
+  #openConnection(id: number, client: RelayedClient): void {
     const socket: RelayedSocket = new RelayedSocket(id, client, (message) => {
       if (message[0] === 'data') this.#idleCandidates.add(socket);
       this.send(message);
@@ -190,32 +177,49 @@ export class ThreadHandle {
   #receive(target: RelayEnd, bytes: Uint8Array): void {
     // A message that this client publishes must be ordered after the writes that the I/O thread submitted for it.
     const client = respConnectionOf(target)?.client;
-    if (client) client.revision = Math.max(client.revision, this.#revision);
+    if (client) client.revision = Math.max(client.revision, this.#highestWriteRevision);
     target.receive(bytes);
   }
 
   #openCall(id: number, call: CallStart): void {
     const { runCall, clock } = this.#options;
     if (!runCall) return;
-    const connection = this.#connections.get(call.connection) ?? { calls: 0 };
-    this.#connections.set(call.connection, connection);
+    const connection = this.#grpcConnections.get(call.connection) ?? { calls: 0 };
+    this.#grpcConnections.set(call.connection, connection);
     connection.calls++;
     let isOpen = true;
     const onEnd = (): void => {
       if (!isOpen) return;
       isOpen = false;
       this.#targets.delete(id);
-      if (--connection.calls === 0) this.#connections.delete(call.connection);
+      if (--connection.calls === 0) this.#grpcConnections.delete(call.connection);
     };
     const target = new ThreadCall(id, call, connection, { run: runCall, onEnd, clock, send: this.send.bind(this) });
+    // The call may already have ended inside the constructor.
     if (isOpen) this.#targets.set(id, target);
+  }
+
+  /** Submits a batch of encoded writes. Each outcome is sent back at the end of the turn in which it is known. */
+  #submitWrites(bytes: Uint8Array): void {
+    for (const { requestId, timeoutMs, command } of decodeWrites(bytes))
+      this.#options.requests.submit(
+        command,
+        {
+          resolve: (reply) => {
+            this.#highestWriteRevision = Math.max(this.#highestWriteRevision, reply.revision);
+            this.#queueOutcome(requestId, reply);
+          },
+          reject: (error) => this.#queueOutcome(requestId, toDcacheError(error)),
+        },
+        this.#deadlineOf(timeoutMs),
+      );
   }
 
   #deadlineOf(timeoutMs: number): RequestOptions {
     return timeoutMs === Number.POSITIVE_INFINITY ? {} : { deadlineMs: this.#options.clock.monotonicMs() + timeoutMs };
   }
 
-  #settle(requestId: number, outcome: Outcome): void {
+  #queueOutcome(requestId: number, outcome: Outcome): void {
     this.#outcomes.push([requestId, outcome]);
     this.#outbox.schedule();
   }
@@ -226,6 +230,7 @@ export class ThreadHandle {
     this.#outcomes = [];
     for (const socket of this.#idleCandidates) {
       const { id, receivedBytes, respConnection: connection } = socket;
+      // A "plain" connection has no special state, such as a transaction, so the I/O thread can serve it again.
       if (!connection?.isPlainAndIdle) continue;
       const { access, hasPublished, writer } = connection.client;
       // Only the main thread can order a write after its client's published messages.

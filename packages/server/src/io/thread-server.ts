@@ -43,7 +43,7 @@ const forwardIncompleteMs = 1_000;
 export class ThreadServer {
   readonly #link: MainLink;
   readonly #reader: SharedReader;
-  readonly #memory = new MemoryReturn();
+  readonly #memoryReturn = new MemoryReturn();
   readonly #state: SharedState;
   readonly #metrics: RequestMetrics;
   readonly #slowLog: ThreadSlowLog;
@@ -106,7 +106,7 @@ export class ThreadServer {
       logger,
     });
     this.#handlers = this.#createHandlers(security);
-    clock.every(reportIntervalMs, () => this.#report(false));
+    clock.every(reportIntervalMs, () => this.#syncAndReport(/* wasRequested */ false));
     clock.every(forwardIncompleteMs, () => this.#resp.forwardIncompleteCommands());
   }
 
@@ -140,7 +140,7 @@ export class ThreadServer {
           // Keep the old certificates and tokens. The main thread hits the same error and reports it.
         }
       },
-      report: () => this.#report(true),
+      report: () => this.#syncAndReport(/* wasRequested */ true),
       'stop listening': () => this.#mux.close(),
       leave: () => {
         this.#mux.close();
@@ -163,9 +163,13 @@ export class ThreadServer {
     }
   }
 
-  #report(wasRequested: boolean): void {
+  /**
+   * Catches up with the shared store and the slow log threshold, then sends this thread's statistics to the main
+   * thread.
+   */
+  #syncAndReport(wasRequested: boolean): void {
     this.#reader.update();
-    this.#memory.pollDroppedBytes(this.#reader.droppedBytes);
+    this.#memoryReturn.pollDroppedBytes(this.#reader.droppedBytes);
     this.#slowLog.floorMs = this.#state.slowFloorMs;
 
     const report: ThreadReport = {
@@ -181,6 +185,7 @@ export class ThreadServer {
   }
 }
 
+/** Returns a logger that passes its lines to the main thread. Debug lines are dropped. */
 function createRelayLogger(link: MainLink): Logger {
   const logAt =
     (level: 'debug' | 'info' | 'warn' | 'error') =>

@@ -19,17 +19,18 @@ export class LeaseTable implements LeaseReader {
   readonly #counts = countsIn(this.memory);
   #state: 'open' | 'closed' | 'ended' = 'closed';
   #isSuspended = false;
-  #until: LeaseMoment = { monotonicMs: 0, wallMs: 0 };
+  #grantedUntil: LeaseMoment = { monotonicMs: 0, wallMs: 0 };
   #limit: LeaseMoment = { monotonicMs: Number.POSITIVE_INFINITY, wallMs: Number.POSITIVE_INFINITY };
 
   constructor() {
+    // `blocking` counts the reasons why no key may be read under the lease. The first is that the lease starts closed.
     Atomics.add(this.#counts, CounterIndex.blocking, 1);
   }
 
   /** Marks the keys of an unapplied entry as changing. Returns a function that removes the marks. */
   count({ data }: Pick<Entry, 'data'>): () => void {
     const counts = this.#counts;
-    const indexes = this.#inspectEntry(data);
+    const indexes = this.#recordStampAndListCounters(data);
     indexes.push(CounterIndex.all);
     for (const index of indexes) Atomics.add(counts, index, 1);
     return () => {
@@ -40,13 +41,14 @@ export class LeaseTable implements LeaseReader {
   /** Starts or extends the lease. Reads after the monotonic time `renewAtMs` request a renewal. */
   open(until: LeaseMoment, renewAtMs: number): void {
     if (this.#state === 'ended') return;
-    this.#until = until;
+    this.#grantedUntil = until;
     this.#publishExpiry();
     this.#times.store(TimeIndex.renew, renewAtMs);
     if (this.#state === 'closed') Atomics.sub(this.#counts, CounterIndex.blocking, 1);
     this.#state = 'open';
   }
 
+  /** Stops leased reads until the next `open`. */
   close(): void {
     if (this.#state !== 'open') return;
     this.#state = 'closed';
@@ -63,7 +65,8 @@ export class LeaseTable implements LeaseReader {
 
   /** Blocks or unblocks all leased reads, regardless of any lease that Raft grants. */
   suspend(isSuspended: boolean): void {
-    Atomics.add(this.#counts, CounterIndex.blocking, Number(isSuspended) - Number(this.#isSuspended));
+    if (isSuspended === this.#isSuspended) return;
+    Atomics.add(this.#counts, CounterIndex.blocking, isSuspended ? 1 : -1);
     this.#isSuspended = isSuspended;
   }
 
@@ -74,12 +77,12 @@ export class LeaseTable implements LeaseReader {
   }
 
   #publishExpiry(): void {
-    this.#times.store(TimeIndex.until, Math.min(this.#until.monotonicMs, this.#limit.monotonicMs));
-    this.#times.store(TimeIndex.untilWall, Math.min(this.#until.wallMs, this.#limit.wallMs));
+    this.#times.store(TimeIndex.until, Math.min(this.#grantedUntil.monotonicMs, this.#limit.monotonicMs));
+    this.#times.store(TimeIndex.untilWall, Math.min(this.#grantedUntil.wallMs, this.#limit.wallMs));
   }
 
   /** Returns the counters to increment for an entry, and records its timestamp in `TimeIndex.stamp`. */
-  #inspectEntry(data: Uint8Array): number[] {
+  #recordStampAndListCounters(data: Uint8Array): number[] {
     if (data.length === 0) return [];
     if (data.length > maxDecodedBytes) return [CounterIndex.blocking];
     const indexes: number[] = [];
@@ -87,6 +90,7 @@ export class LeaseTable implements LeaseReader {
       const { stampMs, commands } = decodeLogEntry(data, () => {});
       this.#times.store(TimeIndex.stamp, Math.max(this.#times.load(TimeIndex.stamp), stampMs));
       for (const command of commands) {
+        // Keys share counters by hash. A change of limits is treated as changing all keys.
         const keys = command.type === CommandType.configure ? 'all' : changedKeysOf(command);
         if (keys === 'all') return [CounterIndex.blocking];
         for (const key of keys) indexes.push(groupOf(key));

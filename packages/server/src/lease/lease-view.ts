@@ -57,12 +57,15 @@ export class LeaseView {
     };
   }
 
-  /** Whether a leased read of these keys is worth trying. If the keys are unknown, all entries must be applied. */
+  /**
+   * Returns whether a leased read of these keys is worth trying. If the keys are unknown, all entries must be applied.
+   * Like `checkOpen`, this may request a renewal.
+   */
   covers(keys: (() => readonly Uint8Array[] | undefined) | undefined): boolean {
     if (!this.checkOpen()) return false;
-    return (
-      Atomics.load(this.#counts, CounterIndex.all) === 0 || (keys?.()?.every((key) => this.#isUnchanged(key)) ?? false)
-    );
+    const isAllApplied = Atomics.load(this.#counts, CounterIndex.all) === 0;
+    if (isAllApplied) return true;
+    return keys?.()?.every((key) => this.#isUnchanged(key)) ?? false;
   }
 
   /** Returns whether leased reads are allowed now, and requests a renewal if the lease is missing or half expired. */
@@ -71,12 +74,10 @@ export class LeaseView {
     const nowMs = this.#clock.monotonicMs();
     // On some systems, the monotonic clock stops while the machine is suspended.
     const isValid = nowMs < times.load(TimeIndex.until) && this.#clock.wallMs() < times.load(TimeIndex.untilWall);
+    const needsRenewal = !isValid || nowMs >= times.load(TimeIndex.renew);
     // Use the absolute difference, because a thread's clock moves back when it refines its estimate of the node's
     // clock.
-    if (
-      (!isValid || nowMs >= times.load(TimeIndex.renew)) &&
-      Math.abs(nowMs - this.#renewRequestedAtMs) >= renewIntervalMs
-    ) {
+    if (needsRenewal && Math.abs(nowMs - this.#renewRequestedAtMs) >= renewIntervalMs) {
       this.#renewRequestedAtMs = nowMs;
       this.#renew();
     }
@@ -85,6 +86,7 @@ export class LeaseView {
     return isValid && Atomics.load(this.#counts, CounterIndex.blocking) === 0;
   }
 
+  /** Whether no unapplied entry writes the key. Keys share counters, so this can be false for an unchanged key. */
   #isUnchanged(key: Uint8Array): boolean {
     return Atomics.load(this.#counts, groupOf(key)) === 0;
   }

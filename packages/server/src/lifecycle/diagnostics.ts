@@ -26,14 +26,14 @@ export interface ReportingNode {
 /** The status, metrics and overview of any node. They are available even before it has started. */
 export class NodeDiagnostics implements Diagnostics {
   readonly #nodeContext: NodeContext;
-  readonly #context: ServerContext;
+  readonly #serverContext: ServerContext;
   readonly #node: ReportingNode;
   readonly #startedAtMs: number;
   #pendingKeyGroups: Promise<KeyGroups> | undefined;
 
   constructor(nodeContext: NodeContext, context: ServerContext, node: ReportingNode) {
     this.#nodeContext = nodeContext;
-    this.#context = context;
+    this.#serverContext = context;
     this.#node = node;
     this.#startedAtMs = nodeContext.clock.monotonicMs();
   }
@@ -61,11 +61,10 @@ export class NodeDiagnostics implements Diagnostics {
   /** Groups the keys by prefix for the web UI. Concurrent requests share one scan. */
   async keyGroups(): Promise<KeyGroups | undefined> {
     const { store } = this.#node;
-    this.#pendingKeyGroups ??=
-      store &&
-      groupKeys(store).finally(() => {
-        this.#pendingKeyGroups = undefined;
-      });
+    if (!store) return undefined;
+    this.#pendingKeyGroups ??= groupKeys(store).finally(() => {
+      this.#pendingKeyGroups = undefined;
+    });
     return this.#pendingKeyGroups;
   }
 
@@ -122,7 +121,7 @@ export class NodeDiagnostics implements Diagnostics {
       serf: report.serf(),
       mux: this.#node.apiServer().stats(),
       isReady: this.isReady,
-      droppedLogLines: this.#context.droppedLogLines?.() ?? 0,
+      droppedLogLines: this.#serverContext.droppedLogLines?.() ?? 0,
       version,
     };
   }

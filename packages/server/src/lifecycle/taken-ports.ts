@@ -27,9 +27,13 @@ export async function describeTakenPorts(
 }
 
 async function isTaken({ flag, host, port }: OwnPort): Promise<boolean> {
+  // Port 0 lets the system choose a free port.
   if (port === 0) return false;
-  for (const address of await listenAddresses(host))
-    if ((await isTcpInUse(address, port)) || (flag === 'addr' && (await isUdpInUse(address, port)))) return true;
+  const isGossipPort = flag === 'addr';
+  for (const address of await listenAddresses(host)) {
+    if (await isTcpInUse(address, port)) return true;
+    if (isGossipPort && (await isUdpInUse(address, port))) return true;
+  }
   return false;
 }
 

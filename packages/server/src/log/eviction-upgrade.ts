@@ -47,9 +47,9 @@ export function createEvictionUpgrade({
   isFromBackup,
   clock,
 }: UpgradeContext): () => void {
-  const earliestMs = clock.monotonicMs() + (isFromBackup ? rollbackWindowMs : 0);
+  const notBeforeMs = clock.monotonicMs() + (isFromBackup ? rollbackWindowMs : 0);
   let isUpgrading = false;
-  const done = (): void => {
+  const endAttempt = (): void => {
     isUpgrading = false;
   };
   // Raise one level at a time, so that a member running an older version blocks only the steps that it cannot read.
@@ -60,8 +60,9 @@ export function createEvictionUpgrade({
     const { level, eviction, store } = stateMachine;
     const levels = levelsByPolicy[eviction].filter((step) => step > level);
     if (levels.length === 0) return;
-    if (isUpgrading || !isLeader() || clock.monotonicMs() < earliestMs || store.stats().evictions === 0) return;
+    if (isUpgrading || !isLeader() || clock.monotonicMs() < notBeforeMs || store.stats().evictions === 0) return;
     isUpgrading = true;
-    raiseLevels(levels).then(done, done);
+    // After a failure, the next run of the task tries again.
+    raiseLevels(levels).then(endAttempt, endAttempt);
   };
 }

@@ -21,7 +21,7 @@ export class IdFile {
   loadedIds: readonly number[] = [];
   /** Resolves when no write is in progress. Never rejects. */
   pendingWrite: Promise<void> = Promise.resolve();
-  readonly #name: string;
+  readonly #fileName: string;
   readonly #log: () => Owner;
   #file: TextFile | undefined;
   /** The most recently written IDs. Undefined forces the next `update` to write, for example after a failure. */
@@ -29,7 +29,7 @@ export class IdFile {
 
   /** Simulations pass `file` to replace the file on disk. */
   constructor(name: string, log: () => Owner, file?: TextFile) {
-    this.#name = name;
+    this.#fileName = name;
     this.#log = log;
     this.#file = file;
   }
@@ -37,14 +37,16 @@ export class IdFile {
   /** Reads the saved IDs. A file that is missing, unreadable or from another cluster counts as empty. */
   async load(): Promise<void> {
     const { dataDir, cluster } = this.#log();
+    // An in-memory node has no data directory, so it saves nothing.
     if (dataDir !== '')
       this.#file ??= {
-        read: () => readFile(join(dataDir, this.#name), 'utf8'),
-        replace: (text) => replaceFile(nodeFileSystem, dataDir, this.#name, utf8(text)),
+        read: () => readFile(join(dataDir, this.#fileName), 'utf8'),
+        replace: (text) => replaceFile(nodeFileSystem, dataDir, this.#fileName, utf8(text)),
       };
     const text = (await this.#file?.read().catch(() => '')) ?? '';
-    const [owner, ...ids] = text.trim().split(' ');
-    if (owner === cluster) this.loadedIds = ids.map(Number).filter(Number.isSafeInteger);
+    const [storedCluster, ...ids] = text.trim().split(' ');
+    if (storedCluster === cluster) this.loadedIds = ids.map(Number).filter(Number.isSafeInteger);
+    // The saved IDs may be outdated or from another cluster, so the first `update` must replace them.
     this.#lastWrittenLine = ids.length > 0 ? undefined : '';
   }
 

@@ -56,15 +56,15 @@ export class LocalLog implements RespDisk {
   /** The disk volume that holds the log. Undefined for an in-memory log. */
   volume: Volume | undefined;
   readonly #disk: DiskStorage | undefined;
-  readonly #hasSyncs: boolean;
+  readonly #isSyncEnabled: boolean;
   #cluster: string | undefined;
 
   /**
-   * `disk` is `storage` if the log is on disk, and `hasSyncs` is whether its writes are synced. Without `dataDir`, the
-   * node stores no files other than its log.
+   * `disk` is `storage` if the log is on disk, and `isSyncEnabled` is whether its writes are synced. Without `dataDir`,
+   * the node stores no files other than its log.
    */
-  constructor(storage: LogStorage, raftId: number, disk?: DiskStorage, dataDir = '', hasSyncs = false) {
-    this.#hasSyncs = hasSyncs;
+  constructor(storage: LogStorage, raftId: number, disk?: DiskStorage, dataDir = '', isSyncEnabled = false) {
+    this.#isSyncEnabled = isSyncEnabled;
     this.dataDir = dataDir;
     this.storage = storage;
     this.raftId = raftId;
@@ -88,10 +88,10 @@ export class LocalLog implements RespDisk {
     const segmentBytes = segmentBytesFor(await readFreeBytes());
     const cacheBytes = hostLimits().tables.logCacheBytes;
     try {
-      const files = fsync === 'no' ? { fileSystem: withoutSyncs(fileSystem) } : { fileSystem, fsync };
+      const syncOptions = fsync === 'no' ? { fileSystem: withoutSyncs(fileSystem) } : { fileSystem, fsync };
       const disk = await DiskStorage.open({
         directory: join(dataDir, 'raft'),
-        ...files,
+        ...syncOptions,
         segmentBytes,
         cacheBytes,
         clock,
@@ -102,16 +102,7 @@ export class LocalLog implements RespDisk {
       await log.volume.measure();
       return log;
     } catch (error) {
-      const fault = (error instanceof RaftError && error.code === 'io' ? error.cause : error) as NodeJS.ErrnoException;
-      if (fault?.syscall) throw fileError(`${settingName('data-dir')} ${dataDir} cannot be used`, fault);
-      if (!(error instanceof RaftError && error.code === 'disk-full')) throw error;
-      throw new RaftError(
-        'disk-full',
-        `${settingName('data-dir')} ${await describeFullDisk(dataDir, 2 * segmentBytes)}`,
-        {
-          cause: error,
-        },
-      );
+      throw await explainOpenFailure(error, dataDir, segmentBytes);
     }
   }
 
@@ -125,11 +116,11 @@ export class LocalLog implements RespDisk {
   }
 
   get fsync(): FsyncPolicy | 'no' {
-    return this.#hasSyncs ? this.#disk!.fsync : 'no';
+    return this.#isSyncEnabled ? this.#disk!.fsync : 'no';
   }
 
   get isSynced(): boolean {
-    return this.#hasSyncs && this.#disk!.isSynced;
+    return this.#isSyncEnabled && this.#disk!.isSynced;
   }
 
   get isFull(): boolean {
@@ -153,6 +144,15 @@ export class LocalLog implements RespDisk {
     await this.#disk?.adoptCluster(cluster);
     this.#cluster = cluster;
   }
+}
+
+/** Adds the data directory to a file system error or a full disk error. Returns other errors unchanged. */
+async function explainOpenFailure(error: unknown, dataDir: string, segmentBytes: number): Promise<unknown> {
+  const fault = (error instanceof RaftError && error.code === 'io' ? error.cause : error) as NodeJS.ErrnoException;
+  if (fault?.syscall) return fileError(`${settingName('data-dir')} ${dataDir} cannot be used`, fault);
+  if (!(error instanceof RaftError && error.code === 'disk-full')) return error;
+  const message = `${settingName('data-dir')} ${await describeFullDisk(dataDir, 2 * segmentBytes)}`;
+  return new RaftError('disk-full', message, { cause: error });
 }
 
 /** Explains how much space the log needs. It allocates one file at startup, and a second before the first is full. */

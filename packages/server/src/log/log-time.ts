@@ -25,11 +25,14 @@ const maxTransitMs = 5_000;
 export class LogTime {
   readonly #clock: TimeSource;
   readonly #agreedMs: () => number | undefined;
-  /** The log time at `#atMonotonicMs`, or 0 before the cluster's first timestamp. */
-  #lastMs = 0;
-  #atMonotonicMs = 0;
-  /** The latest timestamp that this node has applied or issued. Invariant: at most `#lastMs`. */
-  #stampMs = 0;
+  /**
+   * The anchor from which log time is extrapolated: the log time at `#anchorMonotonicMs`, or 0 before the cluster's
+   * first timestamp.
+   */
+  #anchorLogMs = 0;
+  #anchorMonotonicMs = 0;
+  /** The latest timestamp that this node has applied or issued. Invariant: at most `#anchorLogMs`. */
+  #latestStampMs = 0;
   /** Whether this process knows the current log time, rather than just the last entry's timestamp. */
   #isKnown = false;
 
@@ -53,8 +56,8 @@ export class LogTime {
 
   /** Records the timestamp of an applied entry. */
   observe(stampMs: number): void {
-    this.#stampMs = Math.max(this.#stampMs, stampMs);
-    if (stampMs <= this.#lastMs) return;
+    this.#latestStampMs = Math.max(this.#latestStampMs, stampMs);
+    if (stampMs <= this.#anchorLogMs) return;
     if (this.#isKnown) return this.#set(this.#conservativeMs(this.#clock.monotonicMs()));
     this.#isKnown = this.#isFresh(stampMs);
     this.#set(this.#isKnown ? this.#adjustForTransit(stampMs) : stampMs);
@@ -63,7 +66,9 @@ export class LogTime {
   /** Corrects the estimate, given that the leader's log time was `logMs` at some point in the last `roundTripMs`. */
   correct(logMs: number, roundTripMs: number): void {
     // Allow an extra millisecond, because the leader rounded its time down.
-    this.#set(Math.min(Math.max(logMs, this.#estimate(this.#clock.monotonicMs())), logMs + 1 + roundTripMs));
+    const latestPossibleMs = logMs + 1 + roundTripMs;
+    const estimateMs = this.#estimate(this.#clock.monotonicMs());
+    this.#set(Math.min(Math.max(logMs, estimateMs), latestPossibleMs));
     this.#isKnown = true;
   }
 
@@ -74,17 +79,18 @@ export class LogTime {
 
   /** Returns the stamp for a new entry in whole milliseconds. Never lower than an earlier one. */
   stamp(): number {
-    const nowMs = this.#clock.monotonicMs();
-    this.#lastMs = Math.max(this.#lastMs, this.#estimate(nowMs));
-    this.#atMonotonicMs = nowMs;
+    const monotonicMs = this.#clock.monotonicMs();
+    this.#anchorLogMs = Math.max(this.#anchorLogMs, this.#estimate(monotonicMs));
+    this.#anchorMonotonicMs = monotonicMs;
     this.#isKnown = true;
-    this.#stampMs = Math.floor(this.#lastMs);
-    return this.#stampMs;
+    this.#latestStampMs = Math.floor(this.#anchorLogMs);
+    return this.#latestStampMs;
   }
 
+  /** Makes `logMs` the current log time, or the latest timestamp if that is later. */
   #set(logMs: number): void {
-    this.#lastMs = Math.max(logMs, this.#stampMs);
-    this.#atMonotonicMs = this.#clock.monotonicMs();
+    this.#anchorLogMs = Math.max(logMs, this.#latestStampMs);
+    this.#anchorMonotonicMs = this.#clock.monotonicMs();
   }
 
   /** Estimates the current time from a timestamp that another node sent. */
@@ -103,7 +109,7 @@ export class LogTime {
 
   /** Estimates log time without running faster than real time, because this node's wall clock may be ahead. */
   #conservativeMs(monotonicMs: number): number {
-    return Math.min(this.#lastMs + monotonicMs - this.#atMonotonicMs, this.#slewedMs(monotonicMs));
+    return Math.min(this.#anchorLogMs + monotonicMs - this.#anchorMonotonicMs, this.#slewedMs(monotonicMs));
   }
 
   /** Estimates log time. Until this process knows it, the time agreed by the voters' clocks is a lower bound. */
@@ -112,13 +118,13 @@ export class LogTime {
     return this.#isKnown ? slewedMs : Math.max(slewedMs, this.#adjustForTransit(this.#agreedMs() ?? 0));
   }
 
-  /** The last stamp plus the elapsed time, adjusted towards the wall clock. */
+  /** The anchor plus the elapsed time, adjusted towards the wall clock. */
   #slewedMs(monotonicMs: number): number {
     const wallMs = this.#clock.wallMs();
     // A new cluster starts at the wall time, but never at 0, which means "no timestamp yet".
-    if (this.#lastMs === 0) return Math.max(1, wallMs);
-    const elapsedMs = Math.max(0, monotonicMs - this.#atMonotonicMs);
-    const expectedMs = this.#lastMs + elapsedMs;
+    if (this.#anchorLogMs === 0) return Math.max(1, wallMs);
+    const elapsedMs = Math.max(0, monotonicMs - this.#anchorMonotonicMs);
+    const expectedMs = this.#anchorLogMs + elapsedMs;
     const errorMs = wallMs - expectedMs;
     return expectedMs + Math.max(-maxLossRate * elapsedMs, Math.min(maxGainRate * elapsedMs, errorMs));
   }

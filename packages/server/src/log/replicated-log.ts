@@ -127,12 +127,13 @@ export class RaftReplicatedLog implements ReplicatedLog {
     return this.#leaderTerm;
   }
 
+  /** Set `freesSpace` if the entry adds no data. It may then use the last remaining space on a full disk. */
   append(data: Uint8Array, freesSpace = false): Promise<readonly Reply[]> {
     const term = this.#leaderTerm;
     return this.node.propose(data, { freesSpace }).catch((error: unknown) => {
       // An error with a cause is a fatal local failure, so it does not indicate slow voters.
-      const isLate = error instanceof RaftError && error.code === 'unknown-outcome' && error.cause === undefined;
-      if (isLate && term === this.#leaderTerm) this.#markStalled();
+      const hasTimedOut = error instanceof RaftError && error.code === 'unknown-outcome' && error.cause === undefined;
+      if (hasTimedOut && term === this.#leaderTerm) this.#markStalled();
       if (error instanceof RaftError && error.code === 'disk-full')
         throw new DcacheError('disk-full', `${this.#describeFullDisks(error)}; nothing was done`, { cause: error });
       rethrowTranslated(error);
@@ -156,6 +157,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
     // A new leader's log ends with an entry from its own term (Raft §8).
     const settleBarrier = this.node.applyBarrier().then(
       () => {
+        // A leader change has made this barrier obsolete.
         if (this.#settleBarrier !== settleBarrier) return;
         this.#isSettled = true;
         this.#settleBarrier = undefined;
@@ -233,9 +235,9 @@ export class RaftReplicatedLog implements ReplicatedLog {
   }
 
   onLeaderChange(listener: () => void): () => void {
-    const call = (): void => listener();
-    this.node.on('leader-change', call);
-    return () => void this.node.off('leader-change', call);
+    const onChange = (): void => listener();
+    this.node.on('leader-change', onChange);
+    return () => void this.node.off('leader-change', onChange);
   }
 
   /** Marks the log as unsettled after a proposal timed out. The entry is still in the log and may be applied later. */
@@ -261,7 +263,7 @@ export function stallMessage(isInMemory: boolean): string {
 }
 
 /** Maps Raft error codes to server error codes. */
-const codes: Partial<Record<RaftErrorCode, ErrorCode>> = {
+const errorCodeByRaftCode: Partial<Record<RaftErrorCode, ErrorCode>> = {
   busy: 'busy',
   'not-caught-up': 'busy',
   refused: 'precondition-failed',
@@ -288,5 +290,5 @@ function noop(): void {}
 function rethrowTranslated(error: unknown): never {
   if (!(error instanceof RaftError)) throw error;
   if (notAppendedCodes.has(error.code)) throw new NotAppendedError(error.message, { cause: error });
-  throw new DcacheError(codes[error.code] ?? 'internal', error.message, { cause: error });
+  throw new DcacheError(errorCodeByRaftCode[error.code] ?? 'internal', error.message, { cause: error });
 }

@@ -40,16 +40,17 @@ export interface TouchSource {
  * older ones in the sample, and nothing is queued. A lost batch only reduces the hit ratio slightly, so it is not
  * retried.
  *
- * A batch also reports this node's missed bytes, a measure of its cache misses that determines the size of S3-FIFO's
- * small queue. Only the leader includes misses caused by writes, because every node applies them.
+ * A batch also reports this node's missed bytes, which resize S3-FIFO's small queue. The value is positive if a larger
+ * small queue would have prevented more misses than a larger main queue, and negative in the opposite case. Only the
+ * leader includes misses caused by writes, because every node applies them.
  */
 export class TouchFeed {
   readonly #source: TouchSource;
   readonly #write: (command: Command) => Promise<unknown>;
   readonly #isLeader: () => boolean;
-  readonly #cancel: () => void;
+  readonly #stopTimer: () => void;
   #isSending = false;
-  #evictions = 0;
+  #lastEvictionCount = 0;
   /** The missed bytes that have not been reported yet, and the number of intervals since the last report. */
   #missedBytes = 0;
   #intervalsSinceReport = missIntervals;
@@ -63,24 +64,25 @@ export class TouchFeed {
     this.#isLeader = isLeader;
     this.#source = source;
     this.#write = write;
-    this.#cancel = clock.every(touchIntervalMs, () => this.#send());
+    this.#stopTimer = clock.every(touchIntervalMs, () => this.#sendBatchIfDue());
   }
 
   stop(): void {
-    this.#cancel();
+    this.#stopTimer();
   }
 
-  #send(): void {
+  #sendBatchIfDue(): void {
     if (this.#isSending) return;
-    const keys = this.#collectKeys();
+    const keys = this.#takeTouchedKeys();
     const { store } = this.#source;
     const newMissedBytes = store.takeMissedBytes(this.#isLeader());
     // Until `createEvictionUpgrade` has raised the level, misses are dropped, and the cluster can still be downgraded.
     if (this.#source.level >= missesLevel) this.#missedBytes += newMissedBytes;
-    const isLate = ++this.#intervalsSinceReport >= missIntervals;
-    const isDue =
+    this.#intervalsSinceReport++;
+    const isLate = this.#intervalsSinceReport >= missIntervals;
+    const areMissesDue =
       this.#missedBytes !== 0 && (isLate || Math.abs(this.#missedBytes) > urgentMissShare * store.stats().maxBytes);
-    if (keys.length === 0 && !isDue) return;
+    if (keys.length === 0 && !areMissesDue) return;
     const missedBytes = this.#missedBytes || undefined;
     this.#missedBytes = 0;
     if (missedBytes) this.#intervalsSinceReport = 0;
@@ -91,12 +93,12 @@ export class TouchFeed {
     this.#write({ type: CommandType.touch, keys, missedBytes }).then(done, done);
   }
 
-  #collectKeys(): Uint8Array[] {
+  #takeTouchedKeys(): Uint8Array[] {
     const keys: Uint8Array[] = [];
     let bytes = 0;
     const { evictions } = this.#source.store.stats();
-    const maxKeys = touchBatchKeys + keysPerEviction * Math.max(0, evictions - this.#evictions);
-    this.#evictions = evictions;
+    const maxKeys = touchBatchKeys + keysPerEviction * Math.max(0, evictions - this.#lastEvictionCount);
+    this.#lastEvictionCount = evictions;
     while (keys.length < maxKeys && bytes < touchBatchBytes) {
       const [key] = this.#source.store.takeTouched(1);
       if (!key) break;

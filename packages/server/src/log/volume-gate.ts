@@ -21,7 +21,7 @@ export class VolumeGate {
   readonly #state: Pick<CacheStateMachine, 'store' | 'sizeBytes' | 'revision'>;
   /** The growth admitted since the last applied write, for example within the current batch. */
   #admittedBytes = 0;
-  #revision = 0;
+  #lastSeenRevision = 0;
   /** The size of the last rejected write's growth. Reset once there is space for it. */
   #rejectedBytes = 0;
 
@@ -31,10 +31,11 @@ export class VolumeGate {
 
   /** Whether ordinary writes are being rejected. Rejecting one huge value does not by itself count as full. */
   get isFull(): boolean {
-    return this.maxBytes - this.#state.sizeBytes < Math.max(minFreeBytes, Math.min(this.#rejectedBytes, slackBytes));
+    const neededBytes = Math.max(minFreeBytes, Math.min(this.#rejectedBytes, slackBytes));
+    return this.maxBytes - this.#state.sizeBytes < neededBytes;
   }
 
-  /** Sets the current limit. Call this periodically. */
+  /** Sets the current limit, and clears the demand and reservations since the last call. Call this periodically. */
   update(maxBytes: number): void {
     this.maxBytes = maxBytes;
     if (!this.isFull) this.#rejectedBytes = 0;
@@ -42,31 +43,37 @@ export class VolumeGate {
     this.#admittedBytes = 0;
   }
 
-  /** Throws a `DcacheError` with the code `disk-full` if the command would grow the state beyond the limit. */
+  /**
+   * Reserves space for the data that a command adds, and sets `hasDemand`. Throws a `DcacheError` with the code
+   * `disk-full` if the command would grow the state beyond the limit.
+   */
   check(command: Command): void {
     const { sizeBytes, revision } = this.#state;
-    if (revision !== this.#revision) this.#admittedBytes = 0;
-    this.#revision = revision;
-    const growth = this.#growthOf(command);
-    if (growth <= 0 || isStoredSetting(command)) return;
+    if (revision !== this.#lastSeenRevision) this.#admittedBytes = 0;
+    this.#lastSeenRevision = revision;
+    const growthBytes = this.#growthOf(command);
+    if (growthBytes <= 0 || isStoredSetting(command)) return;
     this.hasDemand = true;
     const hasSlack =
       command.type === CommandType.transaction &&
       command.atomic &&
       (command.atomic.mayExceed || !mayGrow(command.writes[0]!));
-    if (sizeBytes + this.#admittedBytes + growth <= this.maxBytes + (hasSlack ? slackBytes : 0)) {
-      this.#admittedBytes += growth;
+    if (sizeBytes + this.#admittedBytes + growthBytes <= this.maxBytes + (hasSlack ? slackBytes : 0)) {
+      this.#admittedBytes += growthBytes;
       return;
     }
     this.refusals++;
-    this.#rejectedBytes = growth;
+    this.#rejectedBytes = growthBytes;
     throw new DcacheError(
       'disk-full',
       'the data volume has no space for more data; nothing was done; delete keys or expand the volume',
     );
   }
 
-  /** Whether these commands may use the last remaining space on a full disk. */
+  /**
+   * Whether these commands may use the last remaining space on a full disk. None of them may add data, and they must do
+   * more than record reads with `touch`.
+   */
   freesSpace(commands: readonly Command[]): boolean {
     return (
       commands.some(({ type }) => type !== CommandType.touch) &&

@@ -5,6 +5,8 @@ import { hostLimits } from '@dcache/base';
 import type { DiskStorage } from '@dcache/raft';
 
 const mib = 1_048_576;
+/** A reported block size up to this value is trusted. */
+const usualBlockBytes = 4_096;
 
 export interface VolumeSpace {
   /** The space for the next snapshot: what is free, and what the storage can reclaim. */
@@ -41,6 +43,7 @@ export class Volume {
     const { fileBytes, reclaimableBytes } = this.#storage;
     const availableBytes = await this.#readAvailable();
     if (availableBytes === undefined) return;
+    // The storage may have changed during the wait, so use the larger of its sizes before and after.
     const freeBytes = availableBytes + Math.max(reclaimableBytes, this.#storage.reclaimableBytes);
     const usableBytes = availableBytes + Math.max(fileBytes, this.#storage.fileBytes);
     this.space = {
@@ -75,7 +78,9 @@ export async function readBlockBytes(
   directory: string,
   { bsize, frsize }: { readonly bsize: number; readonly frsize?: number },
 ): Promise<number> {
-  if (frsize || bsize <= 4_096 || process.platform !== 'linux') return frsize || bsize;
+  if (frsize) return frsize;
+  if (bsize <= usualBlockBytes || process.platform !== 'linux') return bsize;
+  // The `stat` command reports `frsize` as `%S`.
   const { execFile } = process.getBuiltinModule('node:child_process');
   const output = new Promise<string>((resolve) => {
     execFile('stat', ['-f', '-c', '%S', '--', directory], { timeout: 2_000 }, (_, text) => resolve(text));

@@ -30,6 +30,7 @@ export class VoterClocks {
   }
 
   observePeer(id: number, wallMs: number): void {
+    // Delete first, so that the new reading moves to the end of the map's order.
     this.#peerOffsetsMs.delete(id);
     this.#peerOffsetsMs.set(id, wallMs - this.#clock.monotonicMs());
     for (const oldest of this.#peerOffsetsMs.keys()) {

@@ -98,12 +98,13 @@ function tag<Value>(
 }
 
 const text = (name: string): Codec<string | undefined> => tag(name, (value) => value);
-const number = (name: string): Codec<number | undefined> => tag(name, (value) => (+value >= 0 ? +value : undefined));
+const nonNegativeNumber = (name: string): Codec<number | undefined> =>
+  tag(name, (value) => (+value >= 0 ? +value : undefined));
 const positiveInteger = (name: string): Codec<number | undefined> =>
   tag(name, (value) => (Number.isSafeInteger(+value) && +value > 0 ? +value : undefined));
 
 function choice<const Value extends string>(name: string, ...choices: Value[]): Codec<Value | undefined> {
-  return tag(name, (value) => choices.find((choice) => choice === value));
+  return tag(name, (value) => choices.find((candidate) => candidate === value));
 }
 
 /** Creates the codec for a boolean that is true if the tag `name` has this value. False omits the tag. */
@@ -123,8 +124,8 @@ const codecs: { readonly [Field in keyof Announcement]: Codec<Announcement[Field
   raftId: positiveInteger('raft_id'),
   voterLimit: positiveInteger('voters'),
   options: tag<readonly string[]>('options', (value) => value.split(',')),
-  defaultMib: number('default_mib'),
-  diskMib: number('disk_mib'),
+  defaultMib: nonNegativeNumber('default_mib'),
+  diskMib: nonNegativeNumber('disk_mib'),
   redisPort: positiveInteger('redis-port'),
   redisClusterPort: positiveInteger('redis-cluster-port'),
   sentinelPort: positiveInteger('sentinel-port'),
@@ -156,6 +157,7 @@ const codecs: { readonly [Field in keyof Announcement]: Codec<Announcement[Field
     (value) => value.split(',').map((name) => querystring.unescape(name)),
     (names) => names.map(querystring.escape).join(),
   ),
+  // The IDs are in base 36 to save space. A malformed ID decodes to 0, which stands for any member.
   missing: tag<readonly number[]>(
     'missing',
     (value) => value.split(',').map((id) => Number.parseInt(id, 36) || 0),
@@ -170,7 +172,7 @@ const codecs: { readonly [Field in keyof Announcement]: Codec<Announcement[Field
   // These two share a tag to save space. They are exclusive: only a node that remains a member delays its shutdown.
   isTerminating: flag('stops', 'end'),
   isStopping: flag('stops', 'yes'),
-  forcedMaxBytes: number('max_bytes'),
+  forcedMaxBytes: nonNegativeNumber('max_bytes'),
   requiresProofs: flag('proof', 'required'),
 };
 const fields = Object.entries(codecs) as [keyof Announcement, Codec<unknown>][];

@@ -66,18 +66,18 @@ export async function negotiateBootstrap(node: BootstrapCandidate): Promise<bool
     return true;
   }
   await pause(clock, settleMs);
-  let awaitedNode = '';
+  let loggedBootstrapper = '';
   for (;;) {
     if (node.isStopping() || (await node.pollForCluster())) return false;
-    const other = preferredBootstrapper(node);
-    if (other === undefined) {
+    const bootstrapper = preferredBootstrapper(node);
+    if (bootstrapper === undefined) {
       // Announce in the same event loop turn as the check, so that every node that joins later sees the announcement.
       node.announce('bootstrapping');
       return true;
     }
-    if (other !== awaitedNode)
-      logger.info({ id: name, founder: other }, `waiting for ${other} to bootstrap the cluster`);
-    awaitedNode = other;
+    if (bootstrapper !== loggedBootstrapper)
+      logger.info({ id: name, founder: bootstrapper }, `waiting for ${bootstrapper} to bootstrap the cluster`);
+    loggedBootstrapper = bootstrapper;
     await pause(clock, searchPollMs);
   }
 }
@@ -99,10 +99,9 @@ async function searchForPeers(node: BootstrapCandidate): Promise<boolean> {
 function preferredBootstrapper(node: BootstrapCandidate): string | undefined {
   const candidates = otherLiveMembers(node);
   const activeBootstrapper = candidates.find((member) => announcementOf(member).bootstrapPhase === 'bootstrapping');
-  return (
-    activeBootstrapper ??
-    candidates.find((member) => announcementOf(member).bootstrapPhase === 'searching' && member.name < node.name)
-  )?.name;
+  if (activeBootstrapper) return activeBootstrapper.name;
+  const searchingNodes = candidates.filter((member) => announcementOf(member).bootstrapPhase === 'searching');
+  return searchingNodes.find(({ name }) => name < node.name)?.name;
 }
 
 function otherLiveMembers({ serf, name }: BootstrapCandidate): ReturnType<Serf['members']> {

@@ -18,6 +18,7 @@ export class BootstrapVote {
   readonly #name: string;
   readonly #expect: number;
   readonly #newId: () => string;
+  /** The claim that this node votes for, which may be its own. */
   #votedClaim: Claim | undefined;
   #obstacle = 'no other node was discovered';
 
@@ -53,19 +54,20 @@ export class BootstrapVote {
     const [preferredNode] = participants
       .filter(({ name }) => name < this.#name)
       .sort((a, b) => (a.name < b.name ? -1 : 1));
-    const obstacle = clusterOwner
+    let obstacle = clusterOwner
       ? `${clusterOwner.name} has a cluster, or is about to bootstrap one`
-      : (this.#describeShortfall(participants, alive.length + 1, listedCount) ??
-        (preferredNode && `${preferredNode.name} will bootstrap the cluster`));
+      : this.#describeShortfall(participants, alive.length + 1, listedCount);
+    if (preferredNode) obstacle ??= `${preferredNode.name} will bootstrap the cluster`;
 
     const votedClaim = this.#votedClaim;
+    // A vote for another node is binding for as long as its claim is active.
     if (votedClaim && votedClaim.name !== this.#name && isClaimActive(votedClaim, others)) {
       this.#obstacle = `${votedClaim.name} will bootstrap the cluster; if that node is permanently gone, restart this node`;
       return false;
     }
     if (obstacle !== undefined) {
-      const id = clusterOwner ? undefined : preferredNode && announcementOf(preferredNode).claim;
-      this.#votedClaim = id === undefined ? undefined : { name: preferredNode!.name, id };
+      // This node cannot bootstrap. It withdraws any claim, and votes for the preferred node unless a cluster exists.
+      this.#votedClaim = preferredNode && !clusterOwner ? claimOf(preferredNode) : undefined;
       this.#obstacle = obstacle;
       return false;
     }
@@ -90,6 +92,11 @@ export class BootstrapVote {
       return `${settingName('join')} resolves to ${listedCount} nodes, but only ${discoveredCount} were discovered, which is not a majority`;
     return undefined;
   }
+}
+
+function claimOf(member: PoolMember): Claim | undefined {
+  const id = announcementOf(member).claim;
+  return id === undefined ? undefined : { name: member.name, id };
 }
 
 /** Whether the claimant has bootstrapped or still may. A failed claimant counts, because it may only be partitioned. */

@@ -80,6 +80,7 @@ export type ClusterAction =
   /** Bootstrap a new cluster from the backup, unless another node adds a record first. */
   | { readonly kind: 'promote' };
 
+/** Returns what this node should do next, given the gossip pool and the backup. Has no side effects. */
 export function decideAction(view: ClusterView): ClusterAction {
   const { cluster, backup } = view;
   // A claiming node must not join the old cluster, because its claim would then take the backup from its own cluster.
@@ -99,6 +100,7 @@ export function isRetired(member: PoolMember, last: LastRecord | undefined): boo
   return cluster === last.cluster ? last.isReleased : last.predecessors.includes(cluster);
 }
 
+/** Chooses a cluster for a node without one: the backup's writer, or else the only cluster in the pool. */
 function newNodeAction({ others }: ClusterView, last: LastRecord | undefined): ClusterAction {
   const clusters = new Set(joinableMembers(others, last).map(clusterOf));
   if (last && clusters.has(last.cluster)) return { kind: 'join', cluster: last.cluster };

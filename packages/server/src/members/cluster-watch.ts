@@ -55,12 +55,12 @@ export class ClusterWatch {
   #cancelPoll: (() => void) | undefined;
   #isStopped = false;
   /** Never reset, because a node adopts at most one cluster. */
-  #isAdopting = false;
+  #hasChosenCluster = false;
   #hasSeenOwnCluster = false;
   /**
    * Set once a new node has seen several clusters. Holds the only remaining candidate, if any, and when that changed.
    */
-  #choice: { readonly cluster: string | undefined; readonly sinceMs: number } | undefined;
+  #contestedChoice: { readonly cluster: string | undefined; readonly sinceMs: number } | undefined;
   /** When this node first saw another cluster without having seen any member of its own. */
   #aloneSinceMs: number | undefined;
   /** A rival cluster in the pool, and when it was first seen. Tracked only on a leader that has a backup. */
@@ -81,7 +81,7 @@ export class ClusterWatch {
 
   /** Whether this node has chosen a cluster to join since it started. */
   get isAdopting(): boolean {
-    return this.#isAdopting;
+    return this.#hasChosenCluster;
   }
 
   /** Whether this node has no cluster yet, or has just bootstrapped a cluster and is its only member. */
@@ -123,6 +123,7 @@ export class ClusterWatch {
     this.#cancelPoll?.();
   }
 
+  /** Returns what this node should do now, without doing it. */
   action(): ClusterAction {
     const { log, isStandalone, yields = false, backup } = this.#options;
     return decideAction({ cluster: log.cluster, others: this.#others(), isStandalone, yields, backup: backup?.() });
@@ -138,8 +139,8 @@ export class ClusterWatch {
     this.#logStandalone(ownCluster, others);
     if (ownCluster === undefined && this.#delayAdoptionIfContested(action)) return;
     if (action.kind === 'superseded') this.#fail(new SupersededError(ownCluster!, action.cluster));
-    else if (action.kind === 'join' && ownCluster === undefined && !this.#isAdopting) {
-      this.#isAdopting = true;
+    else if (action.kind === 'join' && ownCluster === undefined && !this.#hasChosenCluster) {
+      this.#hasChosenCluster = true;
       try {
         await adopt(action.cluster);
       } catch (error) {
@@ -153,7 +154,7 @@ export class ClusterWatch {
     await this.poll();
     // If there is a backup, a node whose adopted cluster has vanished must fail over. Bootstrapping would fork that
     // cluster's history.
-    return this.#activeClusters().size > 0 || (this.#isAdopting && this.#options.backup?.() !== undefined);
+    return this.#activeClusters().size > 0 || (this.#hasChosenCluster && this.#options.backup?.() !== undefined);
   }
 
   /**
@@ -163,10 +164,12 @@ export class ClusterWatch {
   #delayAdoptionIfContested(action: ClusterAction): boolean {
     const { clock, backup } = this.#options;
     const cluster = action.kind === 'join' ? action.cluster : undefined;
-    const isContested = this.#choice !== undefined || (cluster === undefined && this.#activeClusters().size > 1);
+    const isContested =
+      this.#contestedChoice !== undefined || (cluster === undefined && this.#activeClusters().size > 1);
     if (!isContested || backup?.()) return false;
-    if (!this.#choice || this.#choice.cluster !== cluster) this.#choice = { cluster, sinceMs: clock.monotonicMs() };
-    const remainingMs = this.#choice.sinceMs + refutationMs - clock.monotonicMs();
+    if (!this.#contestedChoice || this.#contestedChoice.cluster !== cluster)
+      this.#contestedChoice = { cluster, sinceMs: clock.monotonicMs() };
+    const remainingMs = this.#contestedChoice.sinceMs + refutationMs - clock.monotonicMs();
     if (cluster === undefined || remainingMs <= 0) return false;
     this.#schedulePoll(remainingMs);
     return true;
@@ -180,7 +183,7 @@ export class ClusterWatch {
   /** Returns the member count of each cluster in the pool that may still be serving clients. */
   #activeClusters(): Map<string, number> {
     const last = this.#options.backup?.()?.last;
-    return clustersOf(this.#others().filter((member) => !isRetired(member, last)));
+    return countMembersByCluster(this.#others().filter((member) => !isRetired(member, last)));
   }
 
   /** Returns the live members of the pool, excluding this node. */
@@ -199,25 +202,33 @@ export class ClusterWatch {
     if (ownCluster !== undefined && pool.has(ownCluster)) this.#hasSeenOwnCluster = true;
     const largestForeign = [...pool].filter(([cluster]) => cluster !== ownCluster).sort(([, a], [, b]) => b - a)[0];
     if (!largestForeign || (ownCluster === undefined && pool.size < 2)) return;
-    const { log, clock, hasJoinAddresses, isStandalone, hasClientWrites, yields } = this.#options;
+    const [foreignCluster, foreignNodeCount] = largestForeign;
+    const { isStandalone, hasClientWrites, yields } = this.#options;
     const backup = this.#options.backup?.();
     // If there is a backup, the other cluster may be about to enter standby. Stopping this node too would leave neither
     // cluster serving.
-    if (backup) return this.#reportRival(largestForeign[0], backup);
-    if (yields && ownCluster !== undefined && isOlder(ownCluster, largestForeign[0]) && this.#hasLeader(ownCluster)) {
-      this.#logYounger(largestForeign[0]);
+    if (backup) return this.#reportRival(foreignCluster, backup);
+    if (yields && ownCluster !== undefined && isOlder(ownCluster, foreignCluster) && this.#hasLeader(ownCluster)) {
+      this.#logYounger(foreignCluster);
       return;
     }
     const staysInCluster =
       ownCluster !== undefined &&
       !this.#hasSeenOwnCluster &&
       (isStandalone || (this.#hasBootstrapped && hasClientWrites()));
-    this.#logForeign(
-      [...new Set([...pool.keys(), ...(ownCluster === undefined ? [] : [ownCluster])])].sort(),
-      staysInCluster,
-    );
+    const allClusters = new Set(pool.keys());
+    if (ownCluster !== undefined) allClusters.add(ownCluster);
+    this.#logForeign([...allClusters].sort(), staysInCluster);
     if (ownCluster === undefined || this.#hasSeenOwnCluster) return;
-    const [cluster, count] = largestForeign;
+    this.#stopIfMisplaced(ownCluster, foreignCluster, foreignNodeCount, staysInCluster);
+  }
+
+  /**
+   * Handles a node that sees `count` members of another `cluster`, and none of its own. The node stops if it has
+   * bootstrapped a second cluster by mistake, or was started with the wrong data directory.
+   */
+  #stopIfMisplaced(ownCluster: string, cluster: string, count: number, staysInCluster: boolean): void {
+    const { log, clock, hasJoinAddresses } = this.#options;
     const nodes = count === 1 ? 'one node' : `${count} nodes`;
     if (this.#hasBootstrapped) {
       // Of two single nodes, only one may stop. If both have just bootstrapped, the lower cluster ID stays. Otherwise,
@@ -342,7 +353,7 @@ export class ClusterWatch {
 }
 
 /** The number of members of each cluster. */
-function clustersOf(members: readonly Member[]): Map<string, number> {
+function countMembersByCluster(members: readonly Member[]): Map<string, number> {
   const counts = new Map<string, number>();
   for (const { cluster } of members.map(announcementOf)) {
     if (cluster) counts.set(cluster, (counts.get(cluster) ?? 0) + 1);

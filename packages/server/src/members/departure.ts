@@ -3,7 +3,7 @@ import type { ReplicatedLog } from '../log/replicated-log.js';
 import { ForwardFrame, type FrameSender } from '../peers/forwarder.js';
 import type { Membership } from './membership.js';
 
-/** How often a leadership transfer tries to promote a learner. */
+/** How many times a leadership transfer tries to promote a learner. */
 const maxPromotionAttempts = 3;
 
 /**
@@ -67,15 +67,16 @@ export class Departure {
   async leave(): Promise<DepartureResult> {
     const startMs = this.#clock.monotonicMs();
     let deadlineMs = startMs + leaveTimeoutMs;
-    let lastState = '';
+    let lastFingerprint = '';
     let wasMember = false;
     let hasWaitedForRequests = false;
     let successorWaitedMs = 0;
     while (this.#clock.monotonicMs() < deadlineMs) {
       const { confState } = this.#log.status();
-      const state = [this.#log.leader(), confState.voters, confState.learners].join(' ');
-      if (state !== lastState) deadlineMs = Math.min(this.#clock.monotonicMs() + leaveTimeoutMs, startMs + maxLeaveMs);
-      lastState = state;
+      const membershipFingerprint = [this.#log.leader(), confState.voters, confState.learners].join(' ');
+      if (membershipFingerprint !== lastFingerprint)
+        deadlineMs = Math.min(this.#clock.monotonicMs() + leaveTimeoutMs, startMs + maxLeaveMs);
+      lastFingerprint = membershipFingerprint;
       const isMember = confState.voters.includes(this.#log.id) || confState.learners.includes(this.#log.id);
       // A node that has a leader but is not in its own configuration may have been added without having applied that
       // yet. It must still be removed, because the others would count its vote.
@@ -89,6 +90,8 @@ export class Departure {
         continue;
       }
       if (this.#log.leader() === this.#log.id) {
+        // A leader takes one step per iteration. It lets other leaving voters go first, ensures that it has a
+        // successor, and transfers leadership. It then requests its removal like any follower.
         if (!hasWaitedForRequests) await pause(this.#clock, leaveRequestWaitMs);
         else if (this.#membership.hasLeavingVoters) await pause(this.#clock, pollIntervalMs);
         else if (successor !== undefined) await this.#promote(successor);
@@ -152,11 +155,11 @@ export class Departure {
   #requestRemoval(): Promise<boolean> {
     return new Promise((resolve) => {
       const settle = (isRemoved: boolean): void => {
-        cancel();
+        cancelTimeout();
         this.#onResponse = undefined;
         resolve(isRemoved);
       };
-      const cancel = this.#clock.after(retryMs, () => settle(false));
+      const cancelTimeout = this.#clock.after(retryMs, () => settle(false));
       this.#onResponse = (isRemoved) => {
         // After a refusal, wait for the timeout, then ask the current leader.
         if (isRemoved) settle(true);

@@ -6,7 +6,7 @@ import type { Gossip } from './gossip.js';
 /** One live address leads to the whole gossip pool, so a record needs only a few. */
 const maxAddresses = 8;
 /** The timeout for one attempt, and the initial and maximum retry delays. */
-const retries = { tryMs: 2_000, firstWaitMs: 250, lastWaitMs: 1_000 };
+const retryOptions = { tryMs: 2_000, firstWaitMs: 250, lastWaitMs: 1_000 };
 
 /**
  * Discovers peers through the backup. Each backup record lists gossip addresses of the writing cluster, which a node
@@ -17,6 +17,7 @@ export class Discovery {
   /** The latest error from the current search. */
   fault: { readonly text: string; readonly reason?: JoinReason | undefined } | undefined;
   readonly #serf: Pick<Gossip, 'seek' | 'members' | 'localMember' | 'otherAddresses'>;
+  /** The running search. `key` identifies its addresses, so that a repeated `contact` does not restart it. */
   #search: { readonly key: string; readonly seeker: Pick<Seeker, 'stop'> } | undefined;
 
   constructor(serf: Pick<Gossip, 'seek' | 'members' | 'localMember' | 'otherAddresses'>) {
@@ -50,8 +51,9 @@ export class Discovery {
     if (key === this.#search?.key) return;
     this.stop();
     if (addresses.length === 0) return;
+    // The list can combine the results of `addressesOf` and `otherAddresses`, hence twice the limit.
     const seeker = this.#serf.seek(addresses.slice(0, 2 * maxAddresses), {
-      ...retries,
+      ...retryOptions,
       onFault: (_, text, reason) => (this.fault = { text, reason }),
     });
     this.#search = { key, seeker };

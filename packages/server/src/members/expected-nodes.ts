@@ -24,6 +24,8 @@ const stepMs = 50;
 /** The interval between DNS lookups of the `join` addresses, and the lookup timeout, in milliseconds. */
 const resolveIntervalMs = 1_000;
 const lookupTimeoutMs = 5_000;
+/** A join attempt ends by the time the next lookup starts another. */
+const joinTimeoutMs = resolveIntervalMs;
 /** How long the elected node waits for unresponsive `join` addresses, whose nodes may already have a cluster. */
 const maxSilentMs = 30_000;
 /** Delay before the node logs what it is waiting for, and the interval between reminders. */
@@ -39,7 +41,7 @@ export async function runBootstrapElection(node: ExpectingNode): Promise<boolean
   let endpoints: readonly string[] = [];
   /** The endpoints whose last join attempt succeeded or failed without timing out. */
   const responsive = new Set<string>();
-  const search = async (): Promise<void> => {
+  const keepContactingEndpoints = async (): Promise<void> => {
     while (!stopController.signal.aborted) {
       endpoints = await resolveAll(node);
       listedCount = countNodes(endpoints, ownEndpoint(node));
@@ -47,28 +49,34 @@ export async function runBootstrapElection(node: ExpectingNode): Promise<boolean
       await pause(clock, resolveIntervalMs, stopController.signal);
     }
   };
-  void search();
+  void keepContactingEndpoints();
   let electedAtMs: number | undefined;
   let logAtMs = clock.monotonicMs() + firstLogDelayMs;
+  /** Runs one step of the vote, and returns whether this node should bootstrap now. */
+  const advanceVote = (): boolean => {
+    if (listedCount === undefined) return false;
+    const previousAnnouncement = JSON.stringify(vote.announcement);
+    const others = serf.members().filter((member) => member.name !== name && node.isRelevant(member));
+    const isElected = vote.step(others, listedCount);
+    const silentEndpoints = isElected
+      ? undiscoveredEndpoints(node, endpoints).filter((endpoint) => !responsive.has(endpoint))
+      : [];
+    electedAtMs = isElected ? (electedAtMs ?? clock.monotonicMs()) : undefined;
+    if (isElected && silentEndpoints.length === 0) return true;
+    if (electedAtMs !== undefined && clock.monotonicMs() > electedAtMs + maxSilentMs) return true;
+    if (JSON.stringify(vote.announcement) !== previousAnnouncement) node.announce();
+    if (clock.monotonicMs() < logAtMs) return false;
+    logAtMs = clock.monotonicMs() + logAgainMs;
+    const obstacle = isElected
+      ? `no response from ${silentEndpoints.join(', ')}, which may already have a cluster`
+      : vote.obstacle;
+    logger.warn({ id: name, waitsForPeers: true }, `waiting for a cluster: ${obstacle}`);
+    return false;
+  };
   try {
-    for (; !node.isSettled(); await pause(clock, stepMs)) {
-      if (listedCount === undefined) continue;
-      const before = JSON.stringify(vote.announcement);
-      const others = serf.members().filter((member) => member.name !== name && node.isRelevant(member));
-      const isElected = vote.step(others, listedCount);
-      const silentEndpoints = isElected
-        ? undiscoveredEndpoints(node, endpoints).filter((endpoint) => !responsive.has(endpoint))
-        : [];
-      electedAtMs = isElected ? (electedAtMs ?? clock.monotonicMs()) : undefined;
-      if (isElected && silentEndpoints.length === 0) return true;
-      if (electedAtMs !== undefined && clock.monotonicMs() > electedAtMs + maxSilentMs) return true;
-      if (JSON.stringify(vote.announcement) !== before) node.announce();
-      if (clock.monotonicMs() < logAtMs) continue;
-      logAtMs = clock.monotonicMs() + logAgainMs;
-      const obstacle = isElected
-        ? `no response from ${silentEndpoints.join(', ')}, which may already have a cluster`
-        : vote.obstacle;
-      logger.warn({ id: name, waitsForPeers: true }, `waiting for a cluster: ${obstacle}`);
+    while (!node.isSettled()) {
+      if (advanceVote()) return true;
+      await pause(clock, stepMs);
     }
     return false;
   } finally {
@@ -79,8 +87,8 @@ export async function runBootstrapElection(node: ExpectingNode): Promise<boolean
 /** Counts the nodes at these endpoints, including this node. A node can have both an IPv4 and an IPv6 address. */
 export function countNodes(endpoints: readonly string[], selfEndpoint: string): number {
   const all = [...new Set([...endpoints, selfEndpoint])];
-  const v6 = all.filter((endpoint) => endpoint.startsWith('[')).length;
-  return Math.max(v6, all.length - v6);
+  const ipv6Count = all.filter((endpoint) => endpoint.startsWith('[')).length;
+  return Math.max(ipv6Count, all.length - ipv6Count);
 }
 
 function ownEndpoint({ serf, name }: ExpectingNode): string {
@@ -110,8 +118,11 @@ function undiscoveredEndpoints({ serf }: ExpectingNode, endpoints: readonly stri
  */
 function contact(node: ExpectingNode, endpoints: readonly string[], responsive: Set<string>): void {
   for (const endpoint of undiscoveredEndpoints(node, endpoints)) {
-    const signal = AbortSignal.timeout(resolveIntervalMs);
-    const recordOutcome = (): void => void (signal.aborted ? responsive.delete(endpoint) : responsive.add(endpoint));
+    const signal = AbortSignal.timeout(joinTimeoutMs);
+    const recordOutcome = (): void => {
+      if (signal.aborted) responsive.delete(endpoint);
+      else responsive.add(endpoint);
+    };
     node.serf.join([endpoint], { signal }).then(recordOutcome, recordOutcome);
   }
 }

@@ -22,7 +22,12 @@ const pollIntervalMs = 250;
  * node with the newest log becomes leader. Resolves when it has removed the lost voters, or rejects with a
  * `DcacheError` (docs/design/membership.md#a-lost-majority).
  */
-export async function forceQuorum({ log, recovery, members, clock }: ForcedQuorumOptions): Promise<void> {
+export async function forceQuorum(options: ForcedQuorumOptions): Promise<void> {
+  await electAmong(await findSurvivors(options), options);
+}
+
+/** Returns the IDs of this node and of the members that respond. Rejects if any of them has a leader. */
+async function findSurvivors({ log, recovery, members, clock }: ForcedQuorumOptions): Promise<Set<number>> {
   const preconditionError = (reason: string): Error =>
     new DcacheError('precondition-failed', `${reason}; nothing was done`);
   const survivorIds = new Set([log.id]);
@@ -37,6 +42,14 @@ export async function forceQuorum({ log, recovery, members, clock }: ForcedQuoru
     for (const id of reports.keys()) survivorIds.add(id);
     await pause(clock, pollIntervalMs);
   }
+  return survivorIds;
+}
+
+/** Keeps forcing an election until there is a leader and, if the majority was lost, it has removed the lost voters. */
+async function electAmong(
+  survivorIds: ReadonlySet<number>,
+  { log, recovery, members, clock }: ForcedQuorumOptions,
+): Promise<void> {
   const { voters } = log.status().confState;
   const lostVoterIds = voters.filter((id) => !survivorIds.has(id));
   const isMajorityLost = 2 * lostVoterIds.length >= voters.length;

@@ -18,6 +18,7 @@ export interface Gossip
   seek(addresses: readonly string[], options?: SeekOptions): Pick<Seeker, 'start' | 'stop'>;
   on(event: `member-${'join' | 'update' | 'leave' | 'failed' | 'reap'}` | 'shutdown', listener: () => void): unknown;
   stats(): SerfStats | undefined;
+  /** Alternative addresses of this node, in case the advertised address was guessed wrongly. */
   readonly otherAddresses?: readonly string[];
 }
 
@@ -52,6 +53,7 @@ export function makeGossip(
     ...(security.keyring ? { keyring: security.keyring } : {}),
     ...(keyringFile === undefined ? {} : { keyringFile }),
     keepsName,
+    // Peer connections share the gossip port. Serf recognizes them by their first byte, and passes them on.
     ...(acceptPeerSocket && {
       guest: { firstBytes: [security.tls ? tlsByte : peerPreface[0]!], accept: acceptPeerSocket },
     }),

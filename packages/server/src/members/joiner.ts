@@ -13,7 +13,7 @@ const repeatMs = 30_000;
 /** Timeout for one attempt, because a missing machine or a paused process sends no error. */
 const tryMs = 5_000;
 /** Maximum number of different errors that are logged. Each is logged once. */
-const maxFaults = 8;
+const maxLoggedFaults = 8;
 
 /**
  * Joins the gossip pool, retrying in the background because other nodes may start later.
@@ -29,14 +29,14 @@ export class Joiner {
   readonly #logger: Logger;
   #seeker: Pick<Seeker, 'start' | 'stop'> | undefined;
   /** The last error of each address. */
-  readonly #faults = new Map<string, { readonly fault: string; readonly isSelf: boolean }>();
+  readonly #lastFaultByAddress = new Map<string, { readonly fault: string; readonly isSelf: boolean }>();
   /**
    * The errors that have already been logged, both for when no address responds and for individual addresses. They are
    * kept after a success, because a host name can resolve to several addresses, some of which never respond.
    */
   readonly #loggedFaults = new Set<string>();
   readonly #loggedFaultsByAddress = new Map<string, Set<string>>();
-  #fault: string | undefined;
+  #combinedFault: string | undefined;
   #hasResponse = false;
   #isStopped = false;
   /** Callbacks waiting for the first response. */
@@ -55,7 +55,7 @@ export class Joiner {
 
   /** The combined errors of all addresses. Defined only once all have been tried, and until one responds. */
   get fault(): string | undefined {
-    return this.#fault;
+    return this.#combinedFault;
   }
 
   /** Contacts each address in the background until it responds, and again if its node later disappears. */
@@ -80,11 +80,11 @@ export class Joiner {
     if (this.#hasResponse || this.#isStopped) return Promise.resolve(this.#hasResponse);
     return new Promise((resolve) => {
       const done = (): void => {
-        cancel();
+        cancelTimeout();
         this.#waiters.delete(done);
         resolve(this.#hasResponse);
       };
-      const cancel = this.#clock.after(withinMs, done);
+      const cancelTimeout = this.#clock.after(withinMs, done);
       this.#waiters.add(done);
     });
   }
@@ -100,25 +100,25 @@ export class Joiner {
       this.#onFailure(address, `${address}: this is this node's own address`, { isSelf: true });
       return;
     }
-    this.#faults.delete(address);
+    this.#lastFaultByAddress.delete(address);
     if (this.#hasResponse) return;
     this.#hasResponse = true;
-    this.#fault = undefined;
+    this.#combinedFault = undefined;
     if (this.#loggedFaults.size > 0) this.#logger.info({}, `reached a peer at ${this.#addresses.join(', ')}`);
     for (const done of this.#waiters) done();
-    for (const failedAddress of this.#faults.keys()) this.#logUnreachable(failedAddress);
+    for (const failedAddress of this.#lastFaultByAddress.keys()) this.#logUnreachable(failedAddress);
   }
 
   #onFailure(address: string, fault: string, { isSelf = false } = {}): void {
     this.#logger.debug({ address, fault }, `cannot reach an address in ${settingName('join')}`);
-    this.#faults.set(address, { fault, isSelf });
+    this.#lastFaultByAddress.set(address, { fault, isSelf });
     if (this.#hasResponse) this.#logUnreachable(address);
-    else if (this.#faults.size === this.#addresses.length) this.#logAllUnreachable();
+    else if (this.#lastFaultByAddress.size === this.#addresses.length) this.#onAllUnreachable();
   }
 
-  #logAllUnreachable(): void {
-    const fault = this.#addresses.map((address) => this.#faults.get(address)?.fault).join('; ');
-    this.#fault = fault;
+  #onAllUnreachable(): void {
+    const fault = this.#addresses.map((address) => this.#lastFaultByAddress.get(address)?.fault).join('; ');
+    this.#combinedFault = fault;
     if (!markLogged(this.#loggedFaults, fault)) return;
     const retryNote = `retrying about every ${lastWaitMs / 1000} s`;
     this.#logger.warn(
@@ -128,7 +128,7 @@ export class Joiner {
   }
 
   #logUnreachable(address: string): void {
-    const { fault, isSelf } = this.#faults.get(address)!;
+    const { fault, isSelf } = this.#lastFaultByAddress.get(address)!;
     if (isSelf) return;
     const loggedFaults = this.#loggedFaultsByAddress.get(address) ?? new Set();
     this.#loggedFaultsByAddress.set(address, loggedFaults);
@@ -139,7 +139,7 @@ export class Joiner {
 
 /** Records an error, and returns whether it should be logged. */
 function markLogged(loggedFaults: Set<string>, fault: string): boolean {
-  if (loggedFaults.has(fault) || loggedFaults.size >= maxFaults) return false;
+  if (loggedFaults.has(fault) || loggedFaults.size >= maxLoggedFaults) return false;
   loggedFaults.add(fault);
   return true;
 }

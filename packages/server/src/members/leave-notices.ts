@@ -30,8 +30,8 @@ const retryMs = 100;
 export class LeaveNotices {
   readonly #options: LeaveNoticesOptions;
   readonly #notices = new Map<number, LeaveNotice>();
-  /** Whether this node's own notice has been sent to a member. */
-  #isSent = false;
+  /** Whether a frame has been sent. `retireAndAnnounce` resets this, so that it then covers this node's own notice. */
+  #hasSentNotices = false;
 
   constructor(options: LeaveNoticesOptions) {
     this.#options = options;
@@ -42,13 +42,13 @@ export class LeaveNotices {
     return this.#notices;
   }
 
-  /** Permanently retires this node from Raft, and sends its leave notice. */
+  /** Permanently retires this node from Raft, and sends its leave notice. See `LeaveNotice` for `hasRecovered`. */
   retireAndAnnounce(hasRecovered: boolean): void {
     const { log } = this.#options;
     log.retire();
     const { lastTerm, lastIndex } = log.status();
     this.#record(log.id, { lastTerm, lastIndex, hasRecovered });
-    this.#isSent = false;
+    this.#hasSentNotices = false;
     this.#broadcast();
   }
 
@@ -59,7 +59,7 @@ export class LeaveNotices {
   async deliver(): Promise<void> {
     const { clock } = this.#options;
     const endMs = clock.monotonicMs() + deliveryTimeoutMs;
-    while (!this.#isSent && this.#recipients().length > 0 && clock.monotonicMs() < endMs) {
+    while (!this.#hasSentNotices && this.#recipients().length > 0 && clock.monotonicMs() < endMs) {
       await pause(clock, retryMs);
       this.#broadcast();
     }
@@ -74,6 +74,7 @@ export class LeaveNotices {
 
   /** Sends the notices over a newly opened connection, if this node is leaving. */
   linkUp(id: number): void {
+    // Check the size first, because `log.id` throws until the Raft node exists.
     if (this.#notices.size > 0 && this.#notices.has(this.#options.log.id)) this.#sendTo(id);
   }
 
@@ -115,6 +116,6 @@ export class LeaveNotices {
     const writer = new ByteWriter();
     for (const [id, { lastTerm, lastIndex, hasRecovered }] of this.#notices)
       writer.u64(id).u64(lastTerm).u64(lastIndex).u8(Number(hasRecovered));
-    if (links.sendFrame(to, ForwardFrame.leaveNotices, writer.copy()) === 'sent') this.#isSent = true;
+    if (links.sendFrame(to, ForwardFrame.leaveNotices, writer.copy()) === 'sent') this.#hasSentNotices = true;
   }
 }

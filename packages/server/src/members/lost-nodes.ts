@@ -107,14 +107,16 @@ export class LostNodes {
     const gossip = this.#options.gossip();
     const members = this.#options.members();
     const nowMs = this.#options.clock.monotonicMs();
-    const ids = new Set(gossip.map(({ raftId }) => raftId));
+    const gossipIds = new Set(gossip.map(({ raftId }) => raftId));
+    // Forget the nodes that gossip has forgotten.
     for (const table of [this.#replacedIds, this.#disconnectedAtMs])
-      for (const id of table.keys()) if (!ids.has(id)) table.delete(id);
+      for (const id of table.keys()) if (!gossipIds.has(id)) table.delete(id);
     const mayHaveCrashed = ({ raftId, name, status }: GossipNode): boolean =>
       status === 'alive' &&
       this.#knownNames.has(name) &&
       nowMs - (this.#disconnectedAtMs.get(raftId) ?? Number.NEGATIVE_INFINITY) < detectionMs;
     const deadNodes = [...gossip.filter(({ status }) => status === 'failed'), ...gossip.filter(mayHaveCrashed)];
+    // On the first call, there are no earlier members to compare with, so no member counts as new.
     const newcomers = this.#knownNames.size === 0 ? [] : members.filter((name) => !this.#knownNames.has(name));
     const unreplacedNodes = deadNodes.filter(({ raftId }) => !this.#replacedIds.has(raftId));
     for (const { raftId } of unreplacedNodes.slice(0, newcomers.length)) this.#replacedIds.add(raftId);

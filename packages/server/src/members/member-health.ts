@@ -24,10 +24,11 @@ export class MemberHealth {
   #unchangedIntervals = 0;
 
   /**
-   * Records the members' progress. Call this once per interval, or less often with `intervals` on an idle node.
-   * `progress` is empty on a follower. `members` is a fingerprint of the members and their status.
+   * Records the members' progress, which is empty on a follower. Call this once per interval. An idle node may call it
+   * less often and pass `elapsedIntervals`, which affects only `unchangedMs`. `membersFingerprint` must change whenever
+   * the members or their statuses do.
    */
-  observe(progress: readonly MemberProgress[], members: string, intervals = 1): void {
+  observe(progress: readonly MemberProgress[], membersFingerprint: string, elapsedIntervals = 1): void {
     const ids = new Set(progress.map(({ id }) => id));
     for (const counts of [this.#silentCounts, this.#unfitCounts])
       for (const id of counts.keys()) if (!ids.has(id)) counts.delete(id);
@@ -35,8 +36,9 @@ export class MemberHealth {
       this.#silentCounts.set(id, isActive ? 0 : (this.#silentCounts.get(id) ?? 0) + 1);
       this.#unfitCounts.set(id, isActive && hasRoom !== false ? 0 : (this.#unfitCounts.get(id) ?? 0) + 1);
     }
-    this.#unchangedIntervals = members === this.#membersFingerprint ? this.#unchangedIntervals + intervals : 0;
-    this.#membersFingerprint = members;
+    this.#unchangedIntervals =
+      membersFingerprint === this.#membersFingerprint ? this.#unchangedIntervals + elapsedIntervals : 0;
+    this.#membersFingerprint = membersFingerprint;
   }
 
   isSilent(id: number): boolean {

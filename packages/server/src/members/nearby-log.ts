@@ -41,7 +41,7 @@ const ResponseStatus = {
  * sends the entries until another source is found (`core/source.ts` in `@dcache/raft`).
  *
  *     logRequest   term:u64 | index:u64 | logTerm:u64       (the end of the learner's log)
- *     logResponse  status:u8 | a batch of Raft messages, with `entries`
+ *     logResponse  status:u8 | a batch of Raft messages (only if the status is `entries`)
  */
 export class NearbyLog {
   readonly #options: NearbyLogOptions;
@@ -50,11 +50,11 @@ export class NearbyLog {
   /** When the pending request was sent. */
   #requestedAtMs: number | undefined;
   /** Raft's count of read barrier rounds at the last response. An increase shows that clients are reading. */
-  #readRounds = 0;
+  #lastReadRounds = 0;
   readonly #avoidUntilMs = new Map<number, number>();
   readonly #pulse: Pulse;
   #isStopped = true;
-  #cancelRequest: (() => void) | undefined;
+  #cancelScheduledRequest: (() => void) | undefined;
 
   constructor(options: NearbyLogOptions) {
     this.#options = options;
@@ -65,6 +65,7 @@ export class NearbyLog {
       quietAfter: 1,
       run: () => {
         this.#poll();
+        // Only a learner needs the short interval.
         return this.#isLearner;
       },
     });
@@ -78,7 +79,7 @@ export class NearbyLog {
   stop(): void {
     this.#isStopped = true;
     this.#pulse.stop();
-    this.#cancelRequest?.();
+    this.#cancelScheduledRequest?.();
   }
 
   /** Responds to a learner's request, possibly after a delay. Throws a `BytesError` if the request is malformed. */
@@ -103,11 +104,14 @@ export class NearbyLog {
     if (from !== this.#source || this.#requestedAtMs === undefined) return;
     this.#requestedAtMs = undefined;
     const responseStatus = new ByteReader(payload).u8();
-    if (responseStatus === ResponseStatus.unknown) return this.#avoid(from);
+    if (responseStatus === ResponseStatus.unknown) return this.#abandonSource(from);
     if (responseStatus === ResponseStatus.entries) {
       // Copy the payload, because the log keeps views of these bytes.
       const [message] = decodeMessages(payload.slice(1));
-      if (!message || !this.#options.log.node.learn(message)) return;
+      if (!message) return;
+      const isAccepted = this.#options.log.node.learn(message);
+      // If Raft did not accept the entries, leave the next request to `#poll`.
+      if (!isAccepted) return;
     }
     this.#scheduleRequest();
   }
@@ -115,11 +119,14 @@ export class NearbyLog {
   /** Chooses a source if this node needs one, and requests entries unless a request is already pending. */
   #poll(): void {
     const { clock } = this.#options;
-    if (this.#requestedAtMs !== undefined && clock.monotonicMs() - this.#requestedAtMs < responseTimeoutMs) return;
-    if (this.#requestedAtMs !== undefined && this.#source !== undefined) this.#avoid(this.#source);
-    this.#requestedAtMs = undefined;
+    if (this.#requestedAtMs !== undefined) {
+      const hasTimedOut = clock.monotonicMs() - this.#requestedAtMs >= responseTimeoutMs;
+      if (!hasTimedOut) return;
+      if (this.#source !== undefined) this.#abandonSource(this.#source);
+      this.#requestedAtMs = undefined;
+    }
     this.#source = this.#chooseSource();
-    this.#request();
+    this.#requestEntries();
   }
 
   get #isLearner(): boolean {
@@ -127,7 +134,7 @@ export class NearbyLog {
     return log.node.status().confState.learners.includes(log.id);
   }
 
-  #avoid(source: number): void {
+  #abandonSource(source: number): void {
     this.#source = undefined;
     this.#avoidUntilMs.set(source, this.#options.clock.monotonicMs() + avoidMs);
   }
@@ -138,14 +145,14 @@ export class NearbyLog {
   #scheduleRequest(): void {
     const { log, clock } = this.#options;
     const { readRounds } = log.node.stats();
-    const hasReaders = readRounds > this.#readRounds;
-    this.#readRounds = readRounds;
-    if (hasReaders) return this.#request();
-    this.#cancelRequest?.();
-    this.#cancelRequest = clock.after(idleRequestDelayMs, () => this.#request());
+    const hasReaders = readRounds > this.#lastReadRounds;
+    this.#lastReadRounds = readRounds;
+    if (hasReaders) return this.#requestEntries();
+    this.#cancelScheduledRequest?.();
+    this.#cancelScheduledRequest = clock.after(idleRequestDelayMs, () => this.#requestEntries());
   }
 
-  #request(): void {
+  #requestEntries(): void {
     const { log, links, clock } = this.#options;
     if (this.#source === undefined || this.#requestedAtMs !== undefined || this.#isStopped) return;
     const { term, lastIndex, lastTerm, confState } = log.node.status();

@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { isLoopback } from '@dcache/base';
 
 /** A socket listed in `/proc/net`: its local port, and whether it is reachable through the loopback interface. */
-interface Socket {
+interface SocketEntry {
   readonly port: number;
   readonly isLocal: boolean;
 }
@@ -19,9 +19,9 @@ const firstUserPort = 1_024;
 export async function mayHaveNeighbours(host: string, ownPort: number): Promise<boolean> {
   if (!isLoopback(host)) return true;
   try {
-    const [tcp, udp] = await Promise.all(['tcp', 'udp'].map(readSockets));
-    const ports = new Set(udp!.map(({ port }) => port));
-    return tcp!.some(({ port, isLocal }) => isLocal && port >= firstUserPort && port !== ownPort && ports.has(port));
+    const [tcp, udp] = await Promise.all([readSockets('tcp'), readSockets('udp')]);
+    const udpPorts = new Set(udp.map(({ port }) => port));
+    return tcp.some(({ port, isLocal }) => isLocal && port >= firstUserPort && port !== ownPort && udpPorts.has(port));
   } catch {
     // Only Linux has these tables.
     return true;
@@ -29,19 +29,16 @@ export async function mayHaveNeighbours(host: string, ownPort: number): Promise<
 }
 
 /** Reads the IPv4 and IPv6 socket tables of `tcp` or `udp`. The IPv6 table may be missing. */
-async function readSockets(protocol: string): Promise<readonly Socket[]> {
-  const tables = await Promise.all(
-    ['', '6'].map((version) =>
-      readFile(`/proc/net/${protocol}${version}`, 'utf8').catch((error: Error) =>
-        version === '' ? Promise.reject(error) : '',
-      ),
-    ),
-  );
+async function readSockets(protocol: string): Promise<readonly SocketEntry[]> {
+  const tables = await Promise.all([
+    readFile(`/proc/net/${protocol}`, 'utf8'),
+    readFile(`/proc/net/${protocol}6`, 'utf8').catch(() => ''),
+  ]);
   return tables.flatMap((table) => parseSockets(table, protocol === 'tcp'));
 }
 
 /** Parses a socket table such as `/proc/net/tcp`. Column 2 is the local address, and column 4 is the state. */
-export function parseSockets(table: string, isTcp: boolean): readonly Socket[] {
+export function parseSockets(table: string, isTcp: boolean): readonly SocketEntry[] {
   return table
     .split('\n')
     .slice(1)

@@ -39,27 +39,22 @@ export class PoolMerger {
    * contacted recently.
    */
   mergeAt(name: string, foreignNode: ForeignNode | undefined): void {
-    if (
-      this.#isStopped ||
-      foreignNode?.name !== name ||
-      this.#recentContacts.has(name) ||
-      this.#recentContacts.size >= maxContacted
-    )
-      return;
+    if (this.#isStopped || foreignNode?.name !== name) return;
+    if (this.#recentContacts.has(name) || this.#recentContacts.size >= maxContacted) return;
     const address = this.#addressOf(foreignNode);
     if (address === undefined) return;
-    const abort = new AbortController();
+    const joinController = new AbortController();
     const cancelTimeout = this.#clock.after(joinTimeoutMs, () =>
-      abort.abort(new Error(`no response within ${joinTimeoutMs} ms`)),
+      joinController.abort(new Error(`no response within ${joinTimeoutMs} ms`)),
     );
     const cancelCooldown = this.#clock.after(cooldownMs, () => void this.#recentContacts.delete(name));
     this.#recentContacts.set(name, () => {
       cancelTimeout();
       cancelCooldown();
-      abort.abort(new Error('the node is stopping'));
+      joinController.abort(new Error('the node is stopping'));
     });
     this.#serf
-      .join([address], { signal: abort.signal })
+      .join([address], { signal: joinController.signal })
       .catch((error: unknown) => this.#logger.debug({ err: error, name, address }, 'failed to contact an unknown node'))
       .finally(cancelTimeout);
   }

@@ -81,7 +81,7 @@ export class QuorumWatch {
     this.#options = options;
   }
 
-  /** Why no leader can be elected; undefined if one can. */
+  /** Why no leader can be elected. Undefined unless the majority has appeared lost for at least `settleMs`. */
   get fault(): string | undefined {
     return this.#fault;
   }
@@ -98,8 +98,10 @@ export class QuorumWatch {
     const { poll, hasLeader, recover, cluster, announce, clock, logger } = this.#options;
     const { lost, voters } = hasLeader() ? noneLost : poll();
     if (lost.length === 0) {
-      if (this.#fault !== undefined) announce(false);
-      this.#lostSinceMs = this.#lastLogAtMs = this.#fault = undefined;
+      if (this.#fault !== undefined) announce(/* isLost */ false);
+      this.#lostSinceMs = undefined;
+      this.#lastLogAtMs = undefined;
+      this.#fault = undefined;
       return;
     }
     const recoveryObstacle = recover();
@@ -107,7 +109,7 @@ export class QuorumWatch {
     const nowMs = clock.monotonicMs();
     this.#lostSinceMs ??= nowMs;
     if (nowMs - this.#lostSinceMs < settleMs) return;
-    if (this.#fault === undefined) announce(true);
+    if (this.#fault === undefined) announce(/* isLost */ true);
     const verb = lost.length === 1 ? 'was' : 'were';
     const pronoun = lost.length === 1 ? 'its' : 'their';
     this.#fault =

@@ -74,7 +74,7 @@ export type RecoveryPlan =
 /** Decides whether to elect a leader without the voters that have lost their log. */
 export function planRecovery(view: RecoveryView): RecoveryPlan {
   const { selfId, confState, pending, identityOf, gossip, leaveNotices } = view;
-  const { voters, learners } = confState;
+  const { voters } = confState;
   const configurations = [confState, ...pending];
   if (configurations.some(({ votersOutgoing }) => votersOutgoing.length > 0))
     return { obstacle: 'a membership change is incomplete' };
@@ -85,12 +85,12 @@ export function planRecovery(view: RecoveryView): RecoveryPlan {
   const unaccountedId = lost.find((id) => !leaveNotices.has(id) && !isRestarted(view, id));
   if (unaccountedId !== undefined && !view.isForced)
     return { obstacle: unresponsiveObstacle(identityOf(unaccountedId)?.name ?? unaccountedId) };
+  // A majority is still running, so no recovery is needed.
   if (2 * lost.length < voters.length) return { obstacle: '' };
 
   // Every acknowledged write is stored on a majority, so the newest log among any half of the voters has them all.
-  const holdsForHalf = (predicate: (id: NodeId) => boolean): boolean =>
-    configurations.every((config) => 2 * config.voters.filter(predicate).length >= config.voters.length);
-  const isHalfRunning = holdsForHalf(isRunning);
+  const isHalfRunning = holdsForHalf(view, isRunning);
+  // A learner may lead only if fewer than half of the voters are running.
   const isCandidate = (id: NodeId): boolean =>
     !isHalfRunning || configurations.some((config) => config.voters.includes(id));
   if (!isCandidate(selfId)) return { obstacle: 'the remaining voters can elect a leader' };
@@ -98,15 +98,29 @@ export function planRecovery(view: RecoveryView): RecoveryPlan {
   if (obstacle !== undefined) return { obstacle };
   if (view.isForced) return { lost, keepsData: true };
 
+  return { lost, keepsData: hasAllAcknowledgedWrites(view, isRunning) };
+}
+
+/** Whether `predicate` holds for at least half of the voters, in the current and in every pending configuration. */
+function holdsForHalf({ confState, pending }: RecoveryView, predicate: (id: NodeId) => boolean): boolean {
+  return [confState, ...pending].every(({ voters }) => 2 * voters.filter(predicate).length >= voters.length);
+}
+
+/** Whether this node is sure to have every acknowledged write, given that no running candidate has a newer log. */
+function hasAllAcknowledgedWrites(view: RecoveryView, isRunning: (id: NodeId) => boolean): boolean {
+  const { confState, pending, leaveNotices } = view;
+  const { voters, learners } = confState;
+  const configurations = [confState, ...pending];
   // A member is covered if it is running, or if its leave notice shows that its log was no newer than this node's. Such
   // a notice counts as a vote, unless a lost member may have led without a majority (`mayHaveLed`).
   const isCovered = (id: NodeId): boolean =>
     isRunning(id) || compareLogs(leaveNotices.get(id) ?? unknownLogEnd, view.own) <= 0;
   // A lost partner may have won the backup's vote and continued alone, which only the backup would show.
   if (view.hasWitness && configurations.some((config) => config.voters.length === 2 && !config.voters.every(isCovered)))
-    return { lost, keepsData: false };
+    return false;
+  if (holdsForHalf(view, isRunning)) return true;
   const mayHaveLed = (id: NodeId): boolean => !isCovered(id) && (leaveNotices.get(id)?.hasRecovered ?? true);
-  return { lost, keepsData: isHalfRunning || (holdsForHalf(isCovered) && ![...voters, ...learners].some(mayHaveLed)) };
+  return holdsForHalf(view, isCovered) && ![...voters, ...learners].some(mayHaveLed);
 }
 
 /**

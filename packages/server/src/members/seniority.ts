@@ -28,12 +28,12 @@ export function isOlder(cluster: string, other: string): boolean {
 export function findOlderCluster(ownCluster: string, liveMembers: readonly PoolMember[]): string | undefined {
   const olderMembers = liveMembers
     .map(announcementOf)
-    .filter(({ cluster = ownCluster }) => isOlder(cluster, ownCluster));
+    .filter(({ cluster }) => cluster !== undefined && isOlder(cluster, ownCluster));
   const isServing = (cluster: string | undefined): boolean => {
     const members = olderMembers.filter((member) => member.cluster === cluster);
     if (members.some(({ isLeader }) => isLeader)) return true;
-    const mayLead = members.some(({ isLeader }) => isLeader === undefined);
-    return mayLead && members.length > 1 && !members.some(({ hasLostQuorum }) => hasLostQuorum);
+    const hasUnknownLeadership = members.some(({ isLeader }) => isLeader === undefined);
+    return hasUnknownLeadership && members.length > 1 && !members.some(({ hasLostQuorum }) => hasLostQuorum);
   };
   return olderMembers.map(({ cluster }) => cluster).find(isServing);
 }

@@ -14,16 +14,18 @@ export class TagSync {
   readonly #serf: Pick<Serf, 'members' | 'localMember' | 'join'>;
   readonly #stopController = new AbortController();
   /** For each address with an exchange in progress, whether the tags have changed since the exchange began. */
-  readonly #isOutdated = new Map<string, boolean>();
+  readonly #needsResendByAddress = new Map<string, boolean>();
 
   constructor(serf: Pick<Serf, 'members' | 'localMember' | 'join'>) {
     this.#serf = serf;
+    // All concurrent exchanges listen to this signal, so disable the warning about too many listeners.
     setMaxListeners(0, this.#stopController.signal);
   }
 
   /** Sends the tags, and resolves when the exchanges started by this call have finished. Never rejects. */
   async send(): Promise<void> {
     const ownName = this.#serf.localMember().name;
+    // Sort the leader first, so that the limit on receivers never excludes it.
     const priorityOf = (member: Member): number => (announcementOf(member).isLeader ? 1 : 0);
     const receivers = this.#serf
       .members()
@@ -37,16 +39,20 @@ export class TagSync {
     this.#stopController.abort();
   }
 
+  /**
+   * Exchanges gossip state with one member, using a Serf join. If an exchange is already running, makes it repeat
+   * instead of starting a second one.
+   */
   async #exchange(address: string): Promise<void> {
     const { signal } = this.#stopController;
-    const isExchanging = this.#isOutdated.has(address);
-    this.#isOutdated.set(address, true);
+    const isExchanging = this.#needsResendByAddress.has(address);
+    this.#needsResendByAddress.set(address, true);
     if (isExchanging) return;
-    while (this.#isOutdated.get(address) && !signal.aborted) {
-      this.#isOutdated.set(address, false);
+    while (this.#needsResendByAddress.get(address) && !signal.aborted) {
+      this.#needsResendByAddress.set(address, false);
       // Ignore errors, because gossip's failure detector reports unreachable members.
       await this.#serf.join([address], { signal }).catch(() => {});
     }
-    this.#isOutdated.delete(address);
+    this.#needsResendByAddress.delete(address);
   }
 }

@@ -33,8 +33,9 @@ export function takeoverTermOf({ lastTerm }: LogEnd): number {
 
 /** Whether a node's log predates a takeover that happened before `laterTerm`. */
 export function hasMissedTakeover(node: LogEnd & Pick<RaftStatus, 'term'>, laterTerm: number): boolean {
-  const missed = epochOf(laterTerm) - epochOf(Math.max(node.term, node.lastTerm));
-  return node.lastIndex > 0 && missed > 0 && missed <= maxMissedTakeovers;
+  const missedTakeovers = epochOf(laterTerm) - epochOf(Math.max(node.term, node.lastTerm));
+  // An empty log has no history that could conflict with the survivors' log.
+  return node.lastIndex > 0 && missedTakeovers > 0 && missedTakeovers <= maxMissedTakeovers;
 }
 
 /** The error that stops a node whose cluster has continued without it after a takeover. */

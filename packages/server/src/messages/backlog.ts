@@ -2,6 +2,7 @@
 export interface Position {
   /** The term of the leader that assigned the number. 0 on a node that has not received anything. */
   readonly term: number;
+  /** The sequence number of the batch at this position. */
   readonly number: number;
   /** The log index up to which the messages of all scripts and transactions are in the stream at this position. */
   readonly coveredIndex: number;
@@ -73,7 +74,8 @@ export class Backlog {
   slice(after: Position, maxBytes: number = Number.POSITIVE_INFINITY): Slice {
     const start = this.canResumeFrom(after) ? after : this.#start;
     const batches: Batch[] = [];
-    for (let number = start.number + 1, bytes = 0; number <= this.last.number && bytes < maxBytes; number++) {
+    let bytes = 0;
+    for (let number = start.number + 1; number <= this.last.number && bytes < maxBytes; number++) {
       const batch = this.#batches.get(number)!;
       batches.push(batch);
       bytes += sizeOf(batch);
@@ -81,6 +83,7 @@ export class Backlog {
     return { after, start, batches };
   }
 
+  /** Passes the undelivered batches up to and including sequence number `number` to `deliver`, in order. */
   deliverUpTo(number: number, deliver: (batch: Batch) => void): void {
     while (this.delivered.number < Math.min(number, this.last.number)) {
       const batch = this.#batches.get(this.delivered.number + 1)!;
@@ -89,11 +92,11 @@ export class Backlog {
     }
   }
 
-  /** Frees delivered batches up to `floor`, and beyond it for as long as the remainder exceeds the size limit. */
-  trim(floor: number): void {
+  /** Frees delivered batches up to `upToNumber`, and beyond it for as long as the remainder exceeds the size limit. */
+  trim(upToNumber: number): void {
     while (this.#start.number < this.delivered.number) {
       const oldest = this.#batches.get(this.#start.number + 1)!;
-      if (oldest.position.number > floor && this.#bytes - sizeOf(oldest) <= this.#maxBytes) return;
+      if (oldest.position.number > upToNumber && this.#bytes - sizeOf(oldest) <= this.#maxBytes) return;
       this.#delete(oldest);
       this.#start = oldest.position;
     }

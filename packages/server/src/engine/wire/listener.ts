@@ -23,8 +23,8 @@ interface Subscriber {
 }
 
 const retryDelayMs = 50;
-/** Maximum number of MOVED redirections for a new subscription. */
-const maxMoves = 20;
+/** Maximum number of attempts for a new subscription that the engine keeps redirecting with MOVED. */
+const maxSubscribeAttempts = 20;
 /** Maps each pub/sub message type to the command that subscribes to it. */
 const commandByMessageType: Readonly<Record<string, SubscribeCommand>> = {
   message: 'subscribe',
@@ -60,13 +60,13 @@ export class EngineListener {
   async subscribe(command: SubscribeCommand, name: string, onMessage: OnMessage): Promise<void> {
     const id = `${command} ${name}`;
     this.#subscriptions.set(id, { command, name, onMessage });
-    for (let tries = 1; ; tries++) {
+    for (let attempt = 1; ; attempt++) {
       try {
         await this.#ensureSubscribed(id);
         return;
       } catch (error) {
         const isMoved = error instanceof EngineError && error.message.startsWith('MOVED ');
-        if (!isMoved || tries === maxMoves) {
+        if (!isMoved || attempt === maxSubscribeAttempts) {
           this.#subscriptions.delete(id);
           throw error;
         }
@@ -80,19 +80,21 @@ export class EngineListener {
   async unsubscribe(command: SubscribeCommand, name: string): Promise<void> {
     const id = `${command} ${name}`;
     this.#subscriptions.delete(id);
+    // Each command has its counterpart: `unsubscribe`, `punsubscribe` or `sunsubscribe`.
     const request = [command.replace('sub', 'unsub'), Buffer.from(name, 'latin1')];
-    const subscribers = [...this.#openSubscribers].filter(({ requested }) => requested.delete(id));
+    const subscribers = [...this.#openSubscribers].filter(({ requested }) => requested.has(id));
+    for (const { requested } of subscribers) requested.delete(id);
     await Promise.all(subscribers.map(({ connection }) => connection.send([request])));
   }
 
   /** Resubscribes after a lost connection or a slot migration, retrying until all subscriptions are confirmed. */
   repair(): void {
-    this.#pendingRepair ??= this.#repair().finally(() => {
+    this.#pendingRepair ??= this.#resubscribeAll().finally(() => {
       this.#pendingRepair = undefined;
     });
   }
 
-  async #repair(): Promise<void> {
+  async #resubscribeAll(): Promise<void> {
     const { signal } = this.#client.connectionOptions;
     while (!signal.aborted) {
       const attempts = [...this.#subscriptions.keys()].map((id) => this.#ensureSubscribed(id));
@@ -104,14 +106,15 @@ export class EngineListener {
   /** Sends a subscription to the servers that deliver its messages. */
   async #ensureSubscribed(id: string): Promise<void> {
     const { command, name } = this.#subscriptions.get(id)!;
-    const bytes = Buffer.from(name, 'latin1');
+    const nameBytes = Buffer.from(name, 'latin1');
     await Promise.all(
-      this.#selectNodes(command, bytes).map(async (node) => {
+      this.#selectNodes(command, nameBytes).map(async (node) => {
         const { connection, requested } = await this.#getOrOpenSubscriber(node);
+        // The caller may have unsubscribed while the connection was opening.
         if (!this.#subscriptions.has(id)) return;
         let request = requested.get(id);
         if (!request) {
-          request = connection.send([[command, bytes]]).then(([reply]) => {
+          request = connection.send([[command, nameBytes]]).then(([reply]) => {
             if (!(reply instanceof EngineError)) return;
             requested.delete(id);
             throw reply;
@@ -125,7 +128,8 @@ export class EngineListener {
 
   #selectNodes(command: SubscribeCommand, name: Buffer): readonly EngineNode[] {
     if (command === 'ssubscribe') return [this.#client.requirePrimary(name)];
-    if (name.indexOf('__key') === 0) return this.#client.primaries.map(({ node }) => node);
+    const isKeyspaceChannel = name.indexOf('__key') === 0;
+    if (isKeyspaceChannel) return this.#client.primaries.map(({ node }) => node);
     // Keep the same server while its connection is open, because a second server would duplicate every message.
     if (!this.#defaultNode || !this.#subscribersByNode.has(this.#defaultNode))
       this.#defaultNode = this.#client.requirePrimary(undefined);

@@ -30,24 +30,27 @@ export class EngineNode {
   /** Whether the server is still loading its data from disk. */
   isLoading = false;
 
-  /** `onLost` is called when a connection fails. */
+  /**
+   * `replicas` is the number of replicas that must confirm a write. `onLost` is called when a shared connection fails.
+   */
   constructor(address: Address, options: ConnectionOptions, replicas: number, onLost: () => void) {
     this.address = address;
     this.name = formatAddress(address.host, address.port);
     this.#makeLanes = (kind) => {
-      const pool = (isBlocking: boolean): LanePool =>
+      const createPool = ({ isBlocking }: { readonly isBlocking: boolean }): LanePool =>
         new LanePool(() => new Lane(address, { ...options, isBlocking }, kind, () => {}));
       return {
         data: new Lane(address, options, kind, onLost),
         writes: new ReplicatedLane(new Lane(address, options, kind, onLost), replicas, options.clock),
         // The request timeout does not apply to blocking commands. TCP keepalive detects a lost server instead.
-        blockingPool: pool(true),
-        transactionPool: pool(false),
+        blockingPool: createPool({ isBlocking: true }),
+        transactionPool: createPool({ isBlocking: false }),
       };
     };
     this.data = this.getOrCreateLanes({ database: 0, version: 2 }).data;
   }
 
+  /** Whether any shared connection is open. Pooled connections do not count. */
   get isOpen(): boolean {
     return [...this.#lanes.values()].some(({ data, writes }) => data.isOpen || writes.lane.isOpen);
   }

@@ -25,9 +25,11 @@ export interface Primary {
 
 /** The weight of a rank's main criterion. It exceeds the tiebreaker, which is a replication offset or an epoch. */
 const majorRankWeight = 2 ** 50;
+/** Sentinels and replicas only point to a primary, so their views rank below any primary's own view. */
 const sentinelRank = -0.5;
 const replicaRank = -1;
 
+/** Returns the node for an address, creating it if necessary. */
 type NodeAt = (address: Address) => EngineNode;
 
 /** Returns one server's view of the topology. Rejects if the server cannot be queried. */
@@ -38,13 +40,13 @@ export async function fetchTopology(node: EngineNode, nodeAt: NodeAt): Promise<T
   if (mode === 'cluster') return fetchClusterTopology(node, nodeAt);
   if (mode === 'sentinel') return fetchSentinelTopology(node);
   // After the role's name, a replica reports its primary's host and port. A primary reports its offset and replicas.
-  const [, ...role] = (await query(node, 'ROLE').catch(() => [])) as readonly EngineReply[];
+  const [, ...roleDetails] = (await query(node, 'ROLE').catch(() => [])) as readonly EngineReply[];
   if (textFieldOf(hello, 'role') !== 'master') {
     // Add this replica's primary as a candidate, because `--engine` may not list it.
-    const replicas = role.length > 0 ? [{ host: textOf(role[0]), port: Number(role[1]) }] : [];
+    const replicas = roleDetails.length > 0 ? [{ host: textOf(roleDetails[0]), port: Number(roleDetails[1]) }] : [];
     return { isCluster: false, primaries: [], owners: [], replicas, rank: replicaRank };
   }
-  const [offset = 0, followers = []] = role;
+  const [offset = 0, followers = []] = roleDetails;
   const replicas = (followers as readonly (readonly EngineReply[])[]).map(([host, port]) => ({
     host: textOf(host),
     port: Number(textOf(port)),
@@ -88,11 +90,11 @@ async function fetchClusterTopology(node: EngineNode, nodeAt: NodeAt): Promise<T
     const fields = server as readonly EngineReply[];
     return resolveReportedAddress(hostInSlots(fields) ?? '', Number(fields[1]), node);
   };
-  for (const [first, last, primary, ...others] of ranges as readonly (readonly EngineReply[])[]) {
+  for (const [first, last, primary, ...replicaServers] of ranges as readonly (readonly EngineReply[])[]) {
     const owner = nodeAt(addressOf(primary));
     owners.fill(owner, Number(first), Number(last) + 1);
     firstSlots.set(owner, Math.min(Number(first), firstSlots.get(owner) ?? slotCount));
-    replicas.push(...others.map(addressOf));
+    replicas.push(...replicaServers.map(addressOf));
   }
   const primaries = [...firstSlots].map(([primary, firstSlot]) => ({ node: primary, firstSlot }));
   const epoch = Number(/^cluster_current_epoch:(\d+)/m.exec(textOf(info))?.[1] ?? 0);

@@ -17,21 +17,21 @@ export interface EngineWait {
 }
 
 /**
- * Runs commands that end with a blocking command, such as BLPOP, and then calls `confirm`. Each call takes a dedicated
- * connection from the pool, because the engine runs nothing else on a blocked connection. CLIENT UNBLOCK is sent on
- * `control`. `onWait` receives the handle before the command can block.
+ * Runs commands that end with a blocking command, such as BLPOP, and awaits `confirmReplication` if it succeeds. Each
+ * call takes a dedicated connection from the pool, because the engine runs nothing else on a blocked connection. CLIENT
+ * UNBLOCK is sent on `control`. `onWait` receives the handle before the command can block.
  */
 export async function runBlocking(
   pool: LanePool,
   control: Lane,
   commands: readonly EngineArguments[],
-  confirm: (connection: Lane) => Promise<void> | undefined,
+  confirmReplication: (connection: Lane) => Promise<void> | undefined,
   onWait: (wait: EngineWait) => void,
 ): Promise<readonly EngineReply[]> {
-  let hasLeft = false;
+  let hasClientDisconnected = false;
   try {
     return await pool.use(async (lane) => {
-      const pendingSend = send(lane, commands);
+      const pendingSend = sendWithReceipt(lane, commands);
       let pendingUnblock: Promise<unknown> | undefined;
       const wait: EngineWait = {
         isStarting: true,
@@ -43,7 +43,7 @@ export async function runBlocking(
             .finally(() => (pendingUnblock = undefined));
         },
         leave: () => {
-          hasLeft = true;
+          hasClientDisconnected = true;
           lane.close();
         },
       };
@@ -54,24 +54,26 @@ export async function runBlocking(
       // A late CLIENT UNBLOCK would end the next wait on this connection.
       wait.unblock = () => {};
       await pendingUnblock;
-      if (!(replies.at(-1) instanceof EngineError)) await confirm(lane);
+      if (!(replies.at(-1) instanceof EngineError)) await confirmReplication(lane);
       return replies;
     });
   } catch (error) {
     // If the client has left, throw an error that is not retried.
-    throw hasLeft ? disconnectedError() : error;
+    throw hasClientDisconnected ? disconnectedError() : error;
   }
 }
 
 /** Sends the commands, and resolves when the engine has received them. `id` is the connection's CLIENT ID. */
-async function send(
+async function sendWithReceipt(
   lane: Lane,
   commands: readonly EngineArguments[],
 ): Promise<{ readonly id: string; readonly replies: Promise<readonly EngineReply[]> }> {
   const connection = await lane.open();
-  // A client that disconnects right after its command does so during this round trip, so no item is popped for it.
+  // This round trip also gives us time to notice a client that disconnects right after sending its command. The command
+  // is then never sent, so it cannot pop an item that nobody would receive.
   const [id] = await connection.send([['CLIENT', 'ID']]);
-  // The PONG confirms receipt: both leave in one packet, and the engine runs all that it has read before replying.
+  // A blocked command sends no reply, so a PING confirms its receipt. Both are sent in one packet, and the engine runs
+  // every command that it has read before it replies.
   const pong = connection.send([['PING']]);
   const replies = connection.send(commands);
   await Promise.race([pong, replies]);

@@ -34,20 +34,21 @@ export async function transactIfUnchanged(
 ): Promise<readonly EngineReply[]> {
   const { clock, untilMs, isAsking } = options;
   const asking = isAsking ? [['ASKING']] : [];
-  const { sent: reads, replyIndexes } = withDatabaseSelects(database, watches, ({ key }) => [
+  const { sent: watchCommands, replyIndexes } = withDatabaseSelects(database, watches, ({ key }) => [
     ...asking,
     ['WATCH', key],
     ...asking,
     ['EVAL', watchScript.source, '1', key],
   ]);
-  const replies = await lane.send(reads);
+  const replies = await lane.send(watchCommands);
   const fault = replies.find((reply) => reply instanceof EngineError);
   if (fault) throw fault;
   if (!replyIndexes.every((replyIndex, at) => matchesRevision(textOf(replies[replyIndex]), watches[at]!.revision))) {
     await lane.send([['UNWATCH']]);
     return [null];
   }
-  if (clock.monotonicMs() >= untilMs) throw new EngineLostError('timed out comparing the watched keys', false);
+  if (clock.monotonicMs() >= untilMs)
+    throw new EngineLostError('timed out comparing the watched keys', /* wasSent */ false);
   return lane.send([...asking, ...commands]);
 }
 
@@ -67,14 +68,15 @@ export function withDatabaseSelects<Item extends { readonly database: number }>(
   commandsOf: (item: Item) => readonly EngineArguments[],
 ): { readonly sent: readonly EngineArguments[]; readonly replyIndexes: readonly number[] } {
   const sent: EngineArguments[] = [];
-  let current = initialDatabase;
+  let selectedDatabase = initialDatabase;
   const select = (database: number): void => {
-    if (database !== current) sent.push(['SELECT', String(database)]);
-    current = database;
+    if (database !== selectedDatabase) sent.push(['SELECT', String(database)]);
+    selectedDatabase = database;
   };
   const replyIndexes = items.map((item) => {
     select(item.database);
-    return sent.push(...commandsOf(item)) - 1;
+    sent.push(...commandsOf(item));
+    return sent.length - 1;
   });
   select(initialDatabase);
   return { sent, replyIndexes };
