@@ -138,6 +138,18 @@ test('a stream reports events and queries, and a client can answer a query', asy
   assert.equal(((await client.next())['serf'] as Record<string, string>)['event_time'], '4');
 });
 
+test('finished queries leave no listeners on their connection', async (context) => {
+  const warn = context.mock.method(process, 'emitWarning', () => {});
+  const { rpc } = await serve();
+  const client = new Client(rpc);
+  await client.handshake();
+  for (let seq = 2; seq < 16; seq++) {
+    client.send('query', seq, (out) => out.map(2).text('Name').text('q').text('Timeout').int(1e6));
+    while ((await client.next())['Type'] !== 'done');
+  }
+  assert.equal(warn.mock.callCount(), 0);
+});
+
 test('a query over the RPC ends with the record done', async () => {
   const { serf, rpc } = await serve();
   serf.on('query', (query) => query.respond(new TextEncoder().encode('yes')));

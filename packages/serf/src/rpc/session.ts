@@ -191,7 +191,8 @@ export class RpcSession {
       relayFactor: body.relayFactor,
       ...(body.timeoutNs > 0 ? { timeoutMs: body.timeoutNs / nsPerMs } : {}),
     });
-    this.#socket.once('close', () => handle.close());
+    const closeQuery = (): void => handle.close();
+    this.#socket.once('close', closeQuery);
     this.#send(startReply(seq));
     for await (const item of handle) {
       const out = startReply(seq).map(3).text('From').text(item.from).text('Payload');
@@ -199,6 +200,7 @@ export class RpcSession {
       else out.nil();
       this.#send(out.text('Type').text(item.type));
     }
+    this.#socket.off('close', closeQuery);
     this.#send(startReply(seq).map(3).text('From').text('').text('Payload').nil().text('Type').text('done'));
   }
 
