@@ -74,3 +74,14 @@ test('recording continues after a compaction has failed to replace the file', as
   await snapshot.close();
   assert.deepEqual([...replay(readFileSync(path, 'utf8'), false).alive], [['a', '10.0.0.1:1']]);
 });
+
+test('a member name cannot add lines to a compacted file', async () => {
+  const path = join(temporaryDirectory('serf-snapshot-'), 'snapshot');
+  const members = ['a', 'b\nleave\nalive: c'].map((name) => ({ name, address: '10.0.0.1', port: 1 }));
+  const snapshot = (await Snapshot.open({ snapshotPath: path } as never))!;
+  const clocks = () => ({ member: 1, event: 1, query: 1 });
+  snapshot.start({ clock: new HandClock(), clocks, alive: () => members } as never);
+  for (let count = 0; count < 10_000; count++) snapshot.recordMemberEvent('member-update', members[0] as never);
+  await snapshot.close();
+  assert.deepEqual([...replay(readFileSync(path, 'utf8'), false).alive.keys()], ['a']);
+});

@@ -148,8 +148,7 @@ export class Snapshot {
   }
 
   #append(line: string): void {
-    // A name with a line break would be read as another line.
-    if (this.#hasLeft || line.includes('\n')) return;
+    if (this.#hasLeft || !isSingleLine(line)) return;
     if (this.#pendingLines.length >= maxPendingLines) {
       this.#pendingLines = [];
       this.#needsCompaction = true;
@@ -181,7 +180,7 @@ export class Snapshot {
   async #compact(members: readonly Member[]): Promise<void> {
     const { member, event, query } = this.#recordedClocks;
     const lines = [
-      ...members.map(aliveLine),
+      ...members.map(aliveLine).filter(isSingleLine),
       `clock: ${member - 1}`,
       `event-clock: ${event - 1}`,
       `query-clock: ${query - 1}`,
@@ -201,6 +200,11 @@ export class Snapshot {
     this.#fileBytes = Buffer.byteLength(text);
     this.#needsCompaction = false;
   }
+}
+
+/** A member whose name contains a line break is not recorded, because the name would be read as further lines. */
+function isSingleLine(line: string): boolean {
+  return !line.includes('\n');
 }
 
 function aliveLine(member: Member): string {
