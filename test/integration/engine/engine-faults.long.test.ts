@@ -60,6 +60,23 @@ describe('with --engine,', { skip: noRedis }, () => {
     });
   });
 
+  test('no write is acknowledged if the engine replies to WAIT with an error', async () => {
+    const engine = await RedisEngine.start(1);
+    await withNode([engine], ['--engine-replicas', '1'], async (_node, wire) => {
+      const { wire: direct } = engine.nodes[0]!;
+      await direct.send('ACL', 'SETUSER', 'default', '-wait');
+      assert.match(await wire.send('SET', 'a', '1'), /^-UNKNOWN /);
+
+      await wire.send('WATCH', 'b');
+      await wire.send('MULTI');
+      await wire.send('SET', 'b', '1');
+      assert.match(await wire.send('EXEC'), /^-UNKNOWN /);
+
+      await direct.send('RPUSH', 'jobs', 'job');
+      assert.match(await wire.send('BLPOP', 'jobs', '0'), /^-UNKNOWN /);
+    });
+  });
+
   test('a full or read-only engine is not reported as an error of the client', async () => {
     const engine = await RedisEngine.start(1);
     await withNode([engine], ['--request-timeout', '300ms'], async (node, wire) => {
