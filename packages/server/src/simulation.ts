@@ -1,6 +1,7 @@
 /** Exports the socket-free node components for this repository's simulator. They can change in any version. */
 
-// Preload this and the tracing library. Nodes import them on demand, and virtual time would advance during the load.
+// Preload the Redis thread module here, and the tracing library at the end of this file. Nodes import them on demand,
+// and virtual time would advance during the load.
 import '@dcache/redis/thread';
 import { Tracing } from './observe/tracing.js';
 

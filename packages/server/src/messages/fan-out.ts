@@ -3,6 +3,8 @@ import { type Ack, type Append, FrameType } from './stream-codec.js';
 
 /** No more batches are added to a frame once it reaches this size. */
 const frameBytes = 1_048_576;
+/** A probe is a frame without batches. */
+const probeBytes = 0;
 
 /** The leader's view of one follower. */
 interface Progress {
@@ -27,6 +29,7 @@ export interface FanOutOptions {
   readonly backlog: Backlog;
   /** The maximum number of unacknowledged bytes per follower. */
   readonly windowBytes: number;
+  /** Returns false if the frame could not be sent. */
   readonly send: (to: number, frame: Append) => boolean;
 }
 
@@ -78,11 +81,11 @@ export class FanOut {
     const laggingFollowers = [...this.#followers].filter(
       ([, follower]) => follower.matchNumber < last.number || follower.sentFloor < floor,
     );
-    for (const [id, progress] of laggingFollowers) this.#send(id, progress, 0);
+    for (const [id, progress] of laggingFollowers) this.#send(id, progress, probeBytes);
     return laggingFollowers.length > 0;
   }
 
-  /** Handles an acknowledgment. Returns the number of the last batch that the follower is known to have. */
+  /** Handles an acknowledgment and sends more. Returns the number of the last batch that the follower has, or 0. */
   acknowledge(from: number, { token, isRejected, position }: Ack): number {
     const progress = this.#followers.get(from);
     if (!progress) return 0;

@@ -40,16 +40,17 @@ export interface MessageStreamOptions {
 
 /** A request from this node whose batch has not appeared in the stream yet. */
 interface PendingRequest {
+  /** The request's sequence number within this process. */
   readonly request: number;
   readonly body: Uint8Array;
-  readonly untilMs: number;
+  readonly deadlineMs: number;
   /** Whether a leader may have received it. */
   wasSent: boolean;
   /**
    * The stream position at which the request was sent, or undefined if it must be sent again. It is not resent merely
    * for being slow, because an open connection never loses a request.
    */
-  sentAt: Position | undefined;
+  sentPosition: Position | undefined;
 }
 
 /** The listener of a node that serves no Redis clients. It still numbers, keeps and reports batches. */
@@ -100,9 +101,9 @@ export class MessageStream implements RespStream {
   /** The index of the last applied log entry that published messages. */
   #publishingIndex = 0;
   /** The number of this node's latest request. */
-  #lastRequest = 0;
+  #lastRequestNumber = 0;
   /** The last term in which a leader accepted one of this node's requests. */
-  #numberedTerm = 0;
+  #lastAcceptedTerm = 0;
   #pending: PendingRequest | undefined;
   #cancelTick: (() => void) | undefined;
   #isStopped = false;
@@ -131,8 +132,8 @@ export class MessageStream implements RespStream {
 
   /** Asks the leader to add a batch. Only one request may be pending; `listener` receives its outcome. */
   send(body: Uint8Array): void {
-    const untilMs = this.#options.clock.monotonicMs() + this.#options.requestTimeoutMs;
-    this.#pending = { request: ++this.#lastRequest, body, untilMs, wasSent: false, sentAt: undefined };
+    const deadlineMs = this.#options.clock.monotonicMs() + this.#options.requestTimeoutMs;
+    this.#pending = { request: ++this.#lastRequestNumber, body, deadlineMs, wasSent: false, sentPosition: undefined };
     this.#sendPending();
     this.#scheduleTick();
   }
@@ -188,22 +189,29 @@ export class MessageStream implements RespStream {
     }
   }
 
-  /** Call this on every leader change. */
+  /** Call this on every leader change. A new leader starts its sequencer once it has applied all earlier entries. */
   onLeaderChange(): void {
     const { log, clock } = this.#options;
     const term = log.leaderTerm;
     if (term !== this.#sequencer?.term) this.#sequencer?.retire();
-    if (log.isLeader) {
-      if (log.status().forsaken.size > 0) this.#recoveryTerm = term;
-      const retry = (): void => void clock.after(tickMs, () => !this.#isStopped && this.onLeaderChange());
-      Promise.resolve(log.settled()).then(
-        () => log.leaderTerm === term && term > this.#term && this.#startSequencer(term),
-        retry,
-      );
-    }
+    if (!log.isLeader) return;
+    // `forsaken` lists the voters that the election ignored because they had lost their logs.
+    if (log.status().forsaken.size > 0) this.#recoveryTerm = term;
+    const startIfCurrent = (): void => {
+      if (log.leaderTerm === term && term > this.#term) this.#startSequencer(term);
+    };
+    const retryLater = (): void => {
+      clock.after(tickMs, () => {
+        if (!this.#isStopped) this.onLeaderChange();
+      });
+    };
+    Promise.resolve(log.settled()).then(startIfCurrent, retryLater);
   }
 
-  /** Updates the followers. Call this when the members change, or when a connection to `reconnectedId` opens. */
+  /**
+   * Call this when the members change, or when a connection to `reconnectedId` opens. A leader updates its followers,
+   * and a follower that has reconnected to its leader resends the pending request.
+   */
   membersChanged(reconnectedId?: number): void {
     if (reconnectedId === this.#syncedLeader) this.#sendPending();
     if (!this.#sequencer || !this.#options.log.isLeader) return;
@@ -218,9 +226,9 @@ export class MessageStream implements RespStream {
     this.#scheduleTick();
   }
 
-  /** Call this when a connection to a node ends. */
+  /** Call this when a connection ends. If it carried the pending request, the next tick resends that request. */
   linkDown(id: number): void {
-    if (this.#pending && id === this.#syncedLeader) this.#pending.sentAt = undefined;
+    if (this.#pending && id === this.#syncedLeader) this.#pending.sentPosition = undefined;
   }
 
   /** Waits until the new leader has taken over the stream. Call this after transferring leadership. */
@@ -239,10 +247,10 @@ export class MessageStream implements RespStream {
     this.#failPending('unsent');
   }
 
-  async #waitWhile(isNeeded: () => boolean, maxMs: number): Promise<void> {
+  async #waitWhile(shouldWait: () => boolean, maxMs: number): Promise<void> {
     const { clock } = this.#options;
-    const untilMs = clock.monotonicMs() + maxMs;
-    while (!this.#isStopped && isNeeded() && clock.monotonicMs() < untilMs) await pause(clock, waitPollMs);
+    const deadlineMs = clock.monotonicMs() + maxMs;
+    while (!this.#isStopped && shouldWait() && clock.monotonicMs() < deadlineMs) await pause(clock, waitPollMs);
   }
 
   #enterTerm(term: number): void {
@@ -281,6 +289,9 @@ export class MessageStream implements RespStream {
     return { type: FrameType.report, term: this.#term, backlogState, slice };
   }
 
+  /**
+   * On a follower, acknowledges and delivers the leader's batches, or rejects them if they are for another position.
+   */
   #handleAppend(leader: number, { term, token, lastNumber, floor, slice }: Append): void {
     const backlog = this.#backlog;
     const isRejected = !isSamePosition(slice.after, backlog.delivered);
@@ -303,17 +314,17 @@ export class MessageStream implements RespStream {
     else {
       backlog.reset(start);
       this.#isBacklogComplete = false;
-      // No subscriber depends on a stream that this node has not used yet.
+      // Term 0 means that this node has delivered nothing yet, so no subscriber depends on the stream.
       if (after.term !== 0) this.listener.gap();
       if (this.#pending?.wasSent) this.#failPending('retry');
     }
     for (const batch of batches) backlog.append(batch);
   }
 
-  #onCaughtUp(source: number): void {
+  #onCaughtUp(leader: number): void {
     this.#isBacklogComplete = true;
-    if (this.#syncedLeader === source) return;
-    this.#syncedLeader = source;
+    if (this.#syncedLeader === leader) return;
+    this.#syncedLeader = leader;
     this.#sendPending();
   }
 
@@ -321,14 +332,14 @@ export class MessageStream implements RespStream {
     const isOwn = origin === this.#originId && request === this.#pending?.request;
     if (isOwn) {
       this.#pending = undefined;
-      this.#numberedTerm = position.term;
+      this.#lastAcceptedTerm = position.term;
     }
     this.listener.deliver(body, isOwn ? counts : undefined);
   };
 
   #sendPending(): void {
     const pending = this.#pending;
-    if (pending) pending.sentAt = undefined;
+    if (pending) pending.sentPosition = undefined;
     // Wait for a current leader. Sending to a former leader would only leave the request's outcome unknown.
     if (!pending || this.#syncedLeader === 0 || this.#options.log.leader() === 0) return;
     const { links } = this.#options;
@@ -346,7 +357,7 @@ export class MessageStream implements RespStream {
     // Use the connection that carries the subscriber counts, so that the leader receives those first.
     else if (links.sendInOrder(this.#syncedLeader, ForwardFrame.messages, encodeStreamFrame(frame)) !== 'sent') return;
     pending.wasSent = true;
-    pending.sentAt = position;
+    pending.sentPosition = position;
   }
 
   /** Fails the pending request with `outcome`, or with `unknown` if a leader may have received its messages. */
@@ -366,14 +377,18 @@ export class MessageStream implements RespStream {
     else this.#cancelTick ??= this.#options.clock.after(tickMs, () => this.#tick());
   }
 
+  /** Times out or resends the pending request, and lets the sequencer retransmit. */
   #tick(): void {
     this.#cancelTick = undefined;
     const nowMs = this.#options.clock.monotonicMs();
-    if (this.#pending && nowMs >= this.#pending.untilMs && !this.#options.keepsWaiting?.()) this.#failPending('unsent');
-    const sentAt = this.#pending?.sentAt;
+    if (this.#pending && nowMs >= this.#pending.deadlineMs && !this.#options.keepsWaiting?.())
+      this.#failPending('unsent');
+    const sentPosition = this.#pending?.sentPosition;
     // A leader ignores a node's first request if the request's position is no longer in its backlog.
-    const mayBeIgnored = sentAt && this.#numberedTerm !== this.#term && !this.#backlog.canResumeFrom(sentAt);
-    if (!sentAt || mayBeIgnored) this.#sendPending();
-    if (this.#sequencer?.tick() || this.#pending) this.#scheduleTick();
+    const mayBeIgnored =
+      sentPosition && this.#lastAcceptedTerm !== this.#term && !this.#backlog.canResumeFrom(sentPosition);
+    if (!sentPosition || mayBeIgnored) this.#sendPending();
+    const sequencerNeedsTick = this.#sequencer?.tick();
+    if (sequencerNeedsTick || this.#pending) this.#scheduleTick();
   }
 }

@@ -8,7 +8,7 @@ import { type Ack, BacklogState, FrameType, type Report, type Request, type Stre
  * all subscribers.
  */
 const maxCollectingTicks = 20;
-/** A sole voter waits less, because it has usually just given up on its partner. */
+/** A sole voter waits less, because it has usually just demoted another voter that is unresponsive. */
 const maxSoleVoterTicks = 5;
 const noBytes = new Uint8Array();
 /** The `coveredIndex` argument for a batch that completes no log entry's messages. */
@@ -37,14 +37,17 @@ export interface SequencerHost {
   readonly deliver: (batch: Batch) => void;
   /** Replaces the undelivered batches of the backlog, and reports a gap if the slice has one. */
   readonly adopt: (slice: Slice) => void;
+  /** Called when collection has finished and the sequencer accepts requests. */
   readonly onOpen: () => void;
 }
 
 /** The initial state, in which the leader is collecting the members' backlogs and does not number batches yet. */
 interface Collecting {
   readonly kind: 'collecting';
-  readonly own: Report;
+  readonly leaderReport: Report;
+  /** The followers' reports, by Raft ID. */
   readonly reports: Map<number, Report>;
+  /** The host's `publishingIndex` when collection began. The reports must cover the messages up to this entry. */
   readonly publishingIndex: number;
   /** Messages published by scripts during the collection. They are added once the stream opens. */
   readonly waiting: { readonly body: Uint8Array; readonly coveredIndex: number }[];
@@ -77,7 +80,7 @@ export class Sequencer {
     this.#host = host;
     this.#state = {
       kind: 'collecting',
-      own: leaderReport,
+      leaderReport,
       reports: new Map(),
       publishingIndex: host.publishingIndex(),
       waiting: [],
@@ -118,11 +121,12 @@ export class Sequencer {
     const { followers } = members();
     if (this.#isRetired) return;
     if (state.kind === 'collecting') {
-      const collect = { type: FrameType.collect, term: this.term, position: state.own.slice.after } as const;
+      const collect = { type: FrameType.collect, term: this.term, position: state.leaderReport.slice.after } as const;
       // Ask the previous leader again, because it may have added a script's messages since it reported.
-      for (const id of followers)
-        if ((state.reports.get(id)?.backlogState ?? BacklogState.sequencer) === BacklogState.sequencer)
-          send(id, collect);
+      for (const id of followers) {
+        const report = state.reports.get(id);
+        if (!report || report.backlogState === BacklogState.sequencer) send(id, collect);
+      }
       this.#tryToOpen(state);
       return;
     }
@@ -149,11 +153,11 @@ export class Sequencer {
     const coversRequest = (earlier: Pick<Batch, 'origin' | 'request'>): boolean =>
       earlier.origin === origin && earlier.request >= request;
     // If the backlog is too short to tell, ignore the request. The sender will detect a gap and abandon it.
-    const isNew =
+    const isCertainlyNew =
       last?.origin === origin
         ? !coversRequest(last)
         : backlog.canResumeFrom(position) && !backlog.slice(position).batches.some(coversRequest);
-    if (!isNew) return;
+    if (!isCertainlyNew) return;
     state.lastRequests.set(from, { origin, request });
     this.#append(state, { position: this.#nextPosition(noLogIndex), origin, request, counts: count(body), body });
   }
@@ -178,7 +182,8 @@ export class Sequencer {
   }
 
   /**
-   * Signals a gap to subscribers if an entry committed after this leader gave up on it, because its messages are lost.
+   * Starts a new stream, which signals a gap to subscribers, if the backlog lacks the messages of an applied entry.
+   * This happens when an entry commits after this leader has stopped waiting for it.
    */
   checkCovered(): void {
     const { backlog, publishingIndex, adopt } = this.#host;
@@ -188,7 +193,7 @@ export class Sequencer {
   }
 
   /** Opens the stream once the reports prove that nothing was lost. If they cannot, starts a new stream instead. */
-  #tryToOpen({ own: leaderReport, reports, publishingIndex, waiting, ticks }: Collecting): void {
+  #tryToOpen({ leaderReport, reports, publishingIndex, waiting, ticks }: Collecting): void {
     const { term } = this;
     const { backlog, backlogBytes, hasLostVoters, members, send, adopt, onOpen } = this.#host;
     const { followers, hasOtherVoter } = members();

@@ -14,7 +14,7 @@ const clockDriftFactor = 1.1;
 /** The leader's state for one client with a near cache. */
 export class NearCache {
   readonly id: number;
-  /** The keys that the client may have in its cache. */
+  /** The keys that the client may have in its cache, as Latin-1 strings. */
   readonly names: TextSet = new TextSet();
   readonly #connection: NearConnection;
   readonly #grantLease: () => number;
@@ -25,6 +25,7 @@ export class NearCache {
   #leaseUntilMs = Number.NEGATIVE_INFINITY;
   #isOpen = true;
 
+  /** Sends the client its cache ID. `grantLease` returns the duration of a new lease in milliseconds, or 0 for none. */
   constructor(id: number, connection: NearConnection, grantLease: () => number, clock: Clock) {
     this.id = id;
     this.#connection = connection;

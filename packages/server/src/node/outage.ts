@@ -22,10 +22,11 @@ export class Outage implements RespOutage {
   readonly #settings: ResolvedOptions;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   readonly #isAvailable: () => boolean;
+  /** The Raft ID of the last known leader, or 0 if there has been none. */
   #lastLeader = 0;
   #isDown = true;
   #updatedAtMs = 0;
-  /** When the last outage began or ended, or when the leader changed without an outage. */
+  /** When the last outage began or ended, the leader changed, or the process resumed after a pause. */
   #changedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(group: Group, settings: ResolvedOptions, clock: Pick<Clock, 'monotonicMs'>, isAvailable: () => boolean) {
@@ -49,7 +50,8 @@ export class Outage implements RespOutage {
     const isDown = !this.#isAvailable() || !this.#group.isLeaderConnected;
     const hasChanged = isDown !== this.#isDown || (!isDown && leader !== this.#lastLeader);
     const nowMs = this.#clock.monotonicMs();
-    if (hasChanged || (!isDown && nowMs - this.#updatedAtMs > pauseThresholdMs)) this.#changedAtMs = nowMs;
+    const wasPaused = !isDown && nowMs - this.#updatedAtMs > pauseThresholdMs;
+    if (hasChanged || wasPaused) this.#changedAtMs = nowMs;
     this.#updatedAtMs = nowMs;
     this.#isDown = isDown;
     if (leader !== 0) this.#lastLeader = leader;

@@ -33,6 +33,7 @@ export interface NodeOwner {
   readonly platform: Platform;
   /** Describes the restart if this node is replacing another. Undefined for a server's first node. */
   readonly restart: Restart | undefined;
+  /** Asks the supervisor to replace this node with an empty one. */
   readonly onRestart: (restart: Restart) => void;
   /** The Redis clients that are held during a failover. They outlive this node. */
   readonly waitingClients: WaitingClients;
@@ -76,8 +77,10 @@ export class ServerNode {
     const { localNode, group, backup } = this.member;
     if (context.onDataLost && !backup) onRenewal(group, context.onDataLost);
 
-    // This also covers leader changes, which embedded nodes announce through gossip.
-    localNode.onGossip(() => localNode.membersOf(localNode.log?.cluster).length > 0 && metrics.slow.expectDelays());
+    // Membership changes delay requests. So do leader changes, which embedded nodes also announce through gossip.
+    localNode.onGossip(() => {
+      if (localNode.membersOf(localNode.log?.cluster).length > 0) metrics.slow.expectDelays();
+    });
     this.#isCaughtUp = createReadinessCheck(group, () => this.lifecycle.isServing && !this.member.isStandby, clock);
     this.diagnostics = this.#createDiagnostics(context);
     // The backup already logs why the node is restoring or on standby.
@@ -124,8 +127,9 @@ export class ServerNode {
       sharing: hasThreads || context.application ? sharing : undefined,
       // Raft gets the unguarded clock, because it handles its own exceptions by stopping the node.
       raft: { clock: context.clock ?? alignedClock, electionTicks: 10 * timeoutScale },
+      // The machine's uptime is unrelated to an injected clock.
       uptimeMs: context.clock ? undefined : () => 1_000 * uptime(),
-      connect: (to, from) => platform.connect(to, from, nodeContext),
+      connect: (group, localNode) => platform.connect(group, localNode, nodeContext),
       platform,
       observeRead: (isHit) => metrics.observeRead(isHit),
       hooks: {
@@ -140,6 +144,7 @@ export class ServerNode {
       restart: owner.restart,
       onRestart: (restart) => {
         this.#isReplaced = true;
+        // Only an embedded node tracks outages. Its Redis connections stay open for the replacement.
         if (this.member.outage) {
           owner.waitingClients.serveWith(undefined);
           this.#respApi?.keepConnections(owner.waitingClients.keep);
@@ -198,7 +203,7 @@ export class ServerNode {
       watches,
       near,
       time,
-      isAlive: (name) => group.membership.gossip().some((member) => member.name === name && member.status === 'alive'),
+      isAlive: (name) => group.membership.gossip().some((peer) => peer.name === name && peer.status === 'alive'),
       portOf: (name, role) => localNode.portOf(name, role),
       refusesPlainClients: context.refusesPlainClients,
       hidesAddresses: context.hidesAddresses,
@@ -295,7 +300,7 @@ export class ServerNode {
     const { member, lifecycle } = this;
     await member.open();
     lifecycle.checkStarting();
-    await member.localNode.setAddress(await this.#bind(), this.apiServer.redisPorts);
+    await member.localNode.setAddress(await this.#startListening(), this.apiServer.redisPorts);
     lifecycle.checkStarting();
     this.#readiness.start();
     // If the node must wait for peers or for promotion, it enters the cluster in the background so that startup can
@@ -327,12 +332,10 @@ export class ServerNode {
   #fail(error: Error): void {
     const { inMemory, dataDir } = this.#nodeContext.settings;
     if (error instanceof SupersededError || error instanceof AbandonedError) void this.#yieldToOtherCluster(error);
-    else
-      this.#onFatal(
-        inMemory
-          ? this.#owner.platform.rescueAfterApplyError(error, this.member.group.stateMachine.store, dataDir)
-          : error,
-      );
+    else if (inMemory) {
+      const { store } = this.member.group.stateMachine;
+      this.#onFatal(this.#owner.platform.rescueAfterApplyError(error, store, dataDir));
+    } else this.#onFatal(error);
   }
 
   /**
@@ -352,8 +355,8 @@ export class ServerNode {
     );
   }
 
-  /** Binds both ports. Returns the address at which other nodes reach the RPC port. */
-  async #bind(): Promise<string> {
+  /** Starts the RPC port, gossip and any Serf RPC endpoint. Returns the RPC address that other nodes should use. */
+  async #startListening(): Promise<string> {
     const { serfAddress, rpcPort, serfRpc, serfRpcAuth: authKey } = this.#nodeContext.settings;
     const { serf } = this.member.localNode;
     const hosts = await listenAddresses(serfAddress.host);
@@ -378,10 +381,12 @@ export class ServerNode {
  * next multiple of `renewalRevisionStep` (docs/design/membership.md#a-lost-majority).
  */
 function onRenewal({ changes }: Group, listener: () => void): void {
-  let renewals = 0;
+  let lastRenewal = 0;
   changes.listen(({ kind, revision }) => {
-    if (kind !== 'replaced' || Math.floor(revision / renewalRevisionStep) <= renewals) return;
-    renewals = Math.floor(revision / renewalRevisionStep);
+    if (kind !== 'replaced') return;
+    const renewal = Math.floor(revision / renewalRevisionStep);
+    if (renewal <= lastRenewal) return;
+    lastRenewal = renewal;
     queueMicrotask(listener);
   });
 }

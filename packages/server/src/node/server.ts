@@ -115,7 +115,10 @@ export class Server implements CommandHandler {
     return this.#supervisor.leave();
   }
 
-  /** Serves a Redis client on a socket that your application has accepted. Requires `resp` and a started node. */
+  /**
+   * Serves a Redis client on a socket that your application has accepted. Requires `resp` and a started node. With
+   * `withHttp`, a node that loads protocols on demand also serves HTTP on this socket, even if its own port does not.
+   */
   acceptRedisClient(socket: Socket, withHttp = false): void {
     this.#supervisor.acceptRedisClient(socket, withHttp);
   }
@@ -164,6 +167,7 @@ export class Server implements CommandHandler {
     return this.#supervisor.reportingNode.diagnostics.overview();
   }
 
+  /** Adds an error code to a startup error. Unless the caller uses flags, replaces flag names with option names. */
   #translateError(error: unknown): unknown {
     return withStartCode(this.#context.namesFlags ? error : withOptionNames(error));
   }
@@ -173,7 +177,8 @@ function buildContextFromOptions(rawOptions: WrittenOptions, context: ServerCont
   const options = parseProgramOptions(rawOptions);
   const nodeContext = createNodeContext(options, context);
   const warning = ignoredDataDirWarning(options);
-  if (warning !== undefined && context.logger) context.logger.warn({ id: nodeContext.settings.id }, warning);
-  else if (warning !== undefined) process.emitWarning(warning);
+  if (warning === undefined) return nodeContext;
+  if (context.logger) context.logger.warn({ id: nodeContext.settings.id }, warning);
+  else process.emitWarning(warning);
   return nodeContext;
 }

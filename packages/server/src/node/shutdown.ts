@@ -6,6 +6,14 @@ import type { Group } from '../group/group.js';
 import type { LocalNode } from '../members/local-node.js';
 import type { Security } from '../security/security.js';
 
+/** The components that take part in leaving the cluster. */
+interface DepartingNode {
+  readonly group: Group;
+  readonly localNode: LocalNode;
+  readonly backup: NodeBackup | undefined;
+}
+
+/** The log message for each result of `Group.leave`. */
 const departureMessage = {
   left: 'left the cluster',
   last: 'stopping the last voter of the cluster',
@@ -22,11 +30,7 @@ const noClusterMessage = 'stopping; this node did not belong to a cluster';
  * Otherwise, it transfers leadership and remains a member. The last voter simply stops.
  */
 export async function depart(
-  {
-    group,
-    localNode,
-    backup,
-  }: Pick<StartedComponents, 'group' | 'localNode'> & { readonly backup: NodeBackup | undefined },
+  { group, localNode, backup }: DepartingNode,
   logger: Logger,
   leavesPermanently: boolean,
 ): Promise<void> {
@@ -52,7 +56,7 @@ export async function depart(
     await Promise.all([
       backup?.finish(),
       runStep('leave', () => serf.leave(), logger),
-      needsLeaveNotice && group.leaveNotices.deliver(),
+      needsLeaveNotice ? group.leaveNotices.deliver() : undefined,
     ]);
   }
 }
@@ -83,6 +87,7 @@ export async function tearDown({
   security.stop();
   await runStep('serf rpc', () => serfRpc?.stop(), logger);
   await runStep('gossip', () => localNode.serf.stop(), logger);
+  // `group.stop` returns undefined if Raft never started. The storage must then be closed here.
   await runStep('log', () => group.stop() ?? localNode.log?.storage.close(), logger);
   await runStep('peers', () => group.links.stop(), logger);
   apiServer.end();

@@ -35,6 +35,7 @@ export class Supervisor {
   #reportingNode: ServerNode;
   /** Resolves when the current node has started or failed to start. Undefined afterwards. */
   #startup: Promise<unknown> | undefined;
+  /** The monotonic time at which `hurryBackup` expires. A replacement node inherits it. */
   #urgentUploadsUntilMs = Number.NEGATIVE_INFINITY;
   /** Cancels the `expectKill` timer. Set while the node is declining to be a voter. */
   #cancelKillTimer: (() => void) | undefined;
@@ -119,7 +120,9 @@ export class Supervisor {
       this.#trackStartup(this.#replaceNode(next))
         .finally(release)
         .then(() => this.#finishReplacement(this.#node, next))
-        .catch((error: Error) => this.#isStopping || onFatal(error));
+        .catch((error: Error) => {
+          if (!this.#isStopping) onFatal(error);
+        });
     };
     return new ServerNode(nodeContext, this.#context, {
       platform: this.#platform,
@@ -161,6 +164,7 @@ export class Supervisor {
     if (lifecycle.isLeaving) return;
     // Collect again, because the old node's requests and timers may have kept its store alive.
     this.#platform.freeUnused();
+    // A new process is serving for the first time, so nothing has resumed.
     if (restart.isNewProcess) return;
     logger.warn({}, `this node is serving again, in cluster ${member.localNode.openLog.cluster}`);
     this.#context.backup?.onResumed?.();

@@ -24,7 +24,8 @@ export function createReadinessCheck(group: Group, isServing: () => boolean, clo
   let caughtUpAtMs: number | undefined;
   const pollReadProbe = createReadProbe(group, clock);
   return () => {
-    if (!isReady(group.status(), !isServing(), wasReady, () => group.membership.isNeededAsVoter)) return false;
+    const isNeededAsVoter = (): boolean => group.membership.isNeededAsVoter;
+    if (!isReady(group.status(), !isServing(), wasReady, isNeededAsVoter)) return false;
     if (!wasReady && !group.log.isLeader && !pollReadProbe()) return false;
     caughtUpAtMs ??= clock.monotonicMs();
     wasReady ||= clock.monotonicMs() - caughtUpAtMs >= deadVoterWaitMs || !hasDeadVoter(group.membership.voterView);
@@ -53,6 +54,7 @@ function createReadProbe({ log }: Group, clock: Clock): () => boolean {
   };
 }
 
+/** Summarizes the cluster's health. Returns undefined until this node knows the voters. */
 function faultToleranceOf(group: Group, status: RaftStatus): ServerStatus['faultTolerance'] {
   if (status.confState.voters.length === 0) return undefined;
   const { toleratedFailures, warnings, outage, isOutOfSpace } = group.health.assessment;

@@ -17,7 +17,9 @@ const halfLifeMs = 60_000;
  * All threads share the counters without locks. If two threads count the same key at once, one increment may be lost.
  */
 export class KeyFrequencies {
+  /** The counters, followed by the flag at `enabledIndex`. */
   #words: Uint32Array<SharedArrayBuffer> | undefined;
+  /** Scratch space for the counter indexes of the key last passed to `countOf`. */
   readonly #indexes = new Uint32Array(countersPerKey);
   #stopHalving: (() => void) | undefined;
 
@@ -52,6 +54,7 @@ export class KeyFrequencies {
 
   /** Counts one use of a key, given in its stored form. Call this only while `isOn` is true. */
   add(key: Uint8Array): void {
+    // This also fills `#indexes` for the loop below.
     const count = this.countOf(key) + 1;
     const words = this.#words!;
     for (let i = 0; i < countersPerKey; i++) {
@@ -64,6 +67,7 @@ export class KeyFrequencies {
   countOf(key: Uint8Array): number {
     const words = this.#ensureAllocated();
     // Use two hashes, because among millions of keys, some would share a single 32-bit hash with a hot key.
+    // The multipliers are MurmurHash3's mixing constants.
     let firstHash = key.length;
     let secondHash = 1;
     for (let at = 0; at < key.length; at++) {
@@ -81,7 +85,7 @@ export class KeyFrequencies {
 
   /** Allocates the counters lazily. The operating system commits the memory only when it is written. */
   #ensureAllocated(): Uint32Array<SharedArrayBuffer> {
-    this.#words ??= new Uint32Array(new SharedArrayBuffer(4 * (counterCount + 1)));
+    this.#words ??= new Uint32Array(new SharedArrayBuffer(Uint32Array.BYTES_PER_ELEMENT * (counterCount + 1)));
     return this.#words;
   }
 }

@@ -1,17 +1,25 @@
-import { setImmediate as turn } from 'node:timers/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { fromLatin1 } from '@dcache/base';
 import { databaseOf, isLibrariesKey, keyWithoutDatabase } from '@dcache/protocol/commands';
 import type { Store } from '@dcache/store';
 
-/** The size of the sample. Other requests get a turn after each page. */
+/** The size of the sample. */
 const maxSampledKeys = 50_000;
 /** If the sample leaves much of the memory unaccounted for, up to this many keys are scanned to find large entries. */
 const maxSearchedKeys = 2_000_000;
+/** Keys scanned per event loop turn. */
 const pageKeys = 500;
 const maxGroups = 30;
 const maxPrefixBytes = 128;
-/** A longer prefix gets its own group if it accounts for at least this fraction of the bytes or keys. */
-const minShare = 0.02;
+/**
+ * A nested prefix, such as `user:session:`, gets its own group if it accounts for at least this fraction of the bytes
+ * or keys.
+ */
+const minNestedShare = 0.02;
+/** The same threshold for a top-level prefix, such as `user:`. */
+const minTopLevelShare = minNestedShare / 20;
+/** The prefix of a key without separators: a word that ends with `-`, `_` or `.`, or the text before any digit. */
+const fallbackPrefixPattern = /^[a-z]+[-_.]|^\D+/i;
 /** Captures up to three leading segments of a key, each with its trailing `:`, `/` or `|` separators. */
 const prefixPattern = /^([^:/|]*[:/|]+)([^:/|]+[:/|]+)?([^:/|]+[:/|]+)?/;
 
@@ -37,6 +45,7 @@ export interface KeyGroups {
   readonly unexplainedBytes: number;
 }
 
+/** The sampled totals for one prefix. `parent` is the next shorter prefix, and is undefined for a whole database. */
 interface Tally extends KeyGroup {
   readonly parent: Tally | undefined;
   /** The part of `keys` and `bytes` from keys that are too large to be typical, and so are not extrapolated. */
@@ -71,35 +80,32 @@ export async function groupKeys(getStore: () => GroupedStore, maxKeys: number = 
       if (isSampling) sampledKeys++;
     }
     cursor = page.next;
-    await turn();
+    await nextTurn();
   };
   do await tallyNextPage('all');
   while (cursor !== 0 && sampledKeys < maxKeys);
 
+  // The cursor returns to 0 once the scan has covered every key.
   const isSample = cursor !== 0;
   const keys = isSample ? entries : sampledKeys;
   const missedBytes = (): number => Math.round(liveBytes - largeKeyBytes - (typicalBytes * keys) / sampledKeys);
   // Search for large keys if the sample fails to explain more than 5% of the memory.
   const isUnexplained = (): boolean => isSample && missedBytes() > liveBytes / 20;
-  for (
-    let searchedKeys = 0;
-    cursor !== 0 && searchedKeys < maxSearchedKeys && isUnexplained();
-    searchedKeys += pageKeys
-  )
+  let searchedKeys = 0;
+  while (cursor !== 0 && searchedKeys < maxSearchedKeys && isUnexplained()) {
     await tallyNextPage('large');
+    searchedKeys += pageKeys;
+  }
   const groups = largestGroups([...tallies.values()], keys / sampledKeys, keys, liveBytes);
   const unexplainedBytes = isUnexplained() ? missedBytes() : 0;
   return { groups, isSample, sampledKeys, keys, bytes: liveBytes, unexplainedBytes };
 }
 
-/**
- * Counts a key in its database, and in each of its prefixes. If it has no separator, its prefix is a leading word that
- * ends with `-`, `_` or `.`, or else the text before the first digit.
- */
+/** Counts a key in its database, whose tally has the empty prefix, and in each of its prefixes. */
 function tallyKey(tallies: Map<string, Tally>, key: Uint8Array, bytes: number, isLarge: boolean): void {
   const database = databaseOf(key);
   const name = fromLatin1(keyWithoutDatabase(key).subarray(0, maxPrefixBytes));
-  const parts = prefixPattern.exec(name)?.slice(1) ?? /^[a-z]+[-_.]|^\D+/i.exec(name) ?? [];
+  const parts = prefixPattern.exec(name)?.slice(1) ?? fallbackPrefixPattern.exec(name) ?? [];
   let parent: Tally | undefined;
   for (const part of ['', ...parts.filter(Boolean)]) {
     const prefix: string = (parent?.prefix ?? '') + part;
@@ -113,7 +119,8 @@ function tallyKey(tallies: Map<string, Tally>, key: Uint8Array, bytes: number, i
       largeKeys: 0,
       largeBytes: 0,
     };
-    if (tally.keys++ === 0) tallies.set(id, tally);
+    if (tally.keys === 0) tallies.set(id, tally);
+    tally.keys++;
     tally.bytes += bytes;
     if (isLarge) {
       tally.largeKeys++;
@@ -125,15 +132,15 @@ function tallyKey(tallies: Map<string, Tally>, key: Uint8Array, bytes: number, i
 
 /**
  * Selects the groups to report. In `tallies`, each prefix must precede its extensions. `scale` is the number of keys
- * that each sampled key represents.
+ * that each sampled key represents. Modifies the tallies.
  */
 function largestGroups(tallies: readonly Tally[], scale: number, allKeys: number, allBytes: number): KeyGroup[] {
   const keysOf = ({ keys, largeKeys }: Tally): number => Math.round((keys - largeKeys) * scale + largeKeys);
   const bytesOf = ({ bytes, largeBytes }: Tally): number => Math.round((bytes - largeBytes) * scale + largeBytes);
   const isWorthListing = (tally: Tally): boolean => {
     const share = Math.max(bytesOf(tally) / allBytes, keysOf(tally) / allKeys);
-    // A top-level prefix is listed at a much smaller share than a nested prefix.
-    return tally.parent?.parent ? tally.keys > 1 && share >= minShare : share >= minShare / 20;
+    const isNested = tally.parent?.parent !== undefined;
+    return isNested ? tally.keys > 1 && share >= minNestedShare : share >= minTopLevelShare;
   };
   const databases = tallies.filter(({ parent }) => !parent);
   const prefixes = tallies

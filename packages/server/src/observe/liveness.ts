@@ -8,6 +8,10 @@ const { connect } = process.getBuiltinModule('node:net');
 
 /** A node that takes longer than this many milliseconds to respond is considered stuck. */
 const timeoutMs = 2_500;
+/** The default of `--rpc-port`, repeated here to avoid loading the configuration code. */
+const defaultRpcPort = 9200;
+/** Captures the value of an uncommented `rpc-port` or `stream-port` key, in any of the configuration file formats. */
+const portKeyPattern = /^[^#\n]*\b(?:rpc|stream)[-_]?port["'\s:=]+(\w*)/im;
 
 /**
  * Whether the node started with these arguments and this environment is serving its port.
@@ -17,12 +21,11 @@ const timeoutMs = 2_500;
  */
 export async function isLive(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<boolean> {
   const quickSetting = (name: string): string | undefined => plainSetting(name, args, environment);
-  // Look for an uncommented `rpc-port` or `stream-port` key, in any of the configuration file formats.
-  const portInFile = /^[^#\n]*\b(?:rpc|stream)[-_]?port["'\s:=]+(\w*)/im.exec(readText(quickSetting('conf')))?.[1];
-  const likelyPort = Number(quickSetting('rpc-port') ?? quickSetting('stream-port') ?? portInFile ?? 9200);
+  const portInFile = portKeyPattern.exec(readText(quickSetting('conf')))?.[1];
+  const likelyPort = Number(quickSetting('rpc-port') ?? quickSetting('stream-port') ?? portInFile ?? defaultRpcPort);
   // --serf-addr can bind any address of the container.
   const interfaces = Object.values(process.getBuiltinModule('node:os').networkInterfaces());
-  const hosts = interfaces.flatMap((all = []) => all.map(({ address }) => address));
+  const hosts = interfaces.flatMap((addresses = []) => addresses.map(({ address }) => address));
   if (await probeAny(hosts, likelyPort)) return true;
 
   const { loadConfiguration } = await import('../settings/config.js');
@@ -34,11 +37,9 @@ export async function isLive(args: readonly string[], environment: NodeJS.Proces
   const effectiveSetting = (name: string): string =>
     String(effective.find(({ setting }) => setting.name === name)?.written).trim();
   const port = Number(effectiveSetting('rpc-port'));
-  const all = [parseAddress(effectiveSetting('serf-addr'))?.host ?? '127.0.0.1', ...hosts];
-  return probeAny(
-    all.filter((host) => port !== likelyPort || !hosts.includes(host)),
-    port,
-  );
+  const candidateHosts = [parseAddress(effectiveSetting('serf-addr'))?.host ?? '127.0.0.1', ...hosts];
+  const untriedHosts = candidateHosts.filter((host) => port !== likelyPort || !hosts.includes(host));
+  return probeAny(untriedHosts, port);
 }
 
 /**
@@ -57,7 +58,9 @@ export async function isOwnerLive(args: readonly string[], environment: NodeJS.P
 
 /** Returns the value of a flag or its environment variable. Only the standard spelling is recognized. */
 function plainSetting(name: string, args: readonly string[], environment: NodeJS.ProcessEnv): string | undefined {
+  // Split `--name=value` at its first equals sign.
   const words = args.flatMap((word) => (word.startsWith('--') ? word.split(/=(.*)/s, 2) : word));
+  // The last occurrence before any `--` wins. Without `--`, the index -1 starts the search at the end.
   const at = words.lastIndexOf(`--${name}`, words.indexOf('--'));
   return at >= 0 ? words[at + 1] : environment[`DCACHE_${name.toUpperCase().replaceAll('-', '_')}`] || undefined;
 }

@@ -19,6 +19,8 @@ const firstRetryMs = 1;
 const maxRetryMs = 50;
 /** Timeout for flushing the remaining lines before the process exits, in milliseconds. */
 const flushTimeoutMs = 1_000;
+/** Delay before `flushSync` tries a full target again, in milliseconds. */
+const flushRetryMs = 10;
 /** How long another thread may take to finish a write that it has begun, in milliseconds. */
 const threadWriteMs = 100;
 /** When the buffer is full, only lines of this level are accepted (pino's `fatal`). */
@@ -47,7 +49,7 @@ export class LogOutput {
   #bytesInThread = 0;
   #retryMs = firstRetryMs;
   /** Whether `flushSync` has timed out, in which case later calls do not wait for the target. */
-  #hasGivenUp = false;
+  #hasFlushTimedOut = false;
 
   constructor({ target, clock, sleep = sleepSync, maxBytes = 1_048_576, format = identity }: LogOutputOptions) {
     this.#options = { target, clock, sleep, maxBytes, format };
@@ -70,7 +72,7 @@ export class LogOutput {
     }
     // Report any dropped lines first, so that the notice appears where the gap is.
     this.#reportDropped();
-    this.#add(bytes);
+    this.#enqueue(bytes);
     if (this.#isBusy) return;
     this.#isBusy = true;
     setImmediate(() => this.#writeNext());
@@ -80,7 +82,7 @@ export class LogOutput {
    * Writes the queued lines before the process exits. Gives up after a second, assuming that nothing is reading them.
    */
   flushSync(): void {
-    const untilMs = this.#options.clock.monotonicMs() + (this.#hasGivenUp ? 0 : flushTimeoutMs);
+    const untilMs = this.#options.clock.monotonicMs() + (this.#hasFlushTimedOut ? 0 : flushTimeoutMs);
     if (this.#bytesInThread > 0) {
       // The other thread's callback cannot run before the exit, so wait briefly and assume that its write succeeded.
       this.#options.sleep(threadWriteMs);
@@ -91,9 +93,9 @@ export class LogOutput {
     while (this.#queuedLines.length > 0) {
       const bytesWritten = this.#options.target.writeSync(this.#nextChunk());
       if (bytesWritten > 0) this.#consume(bytesWritten);
-      else if (this.#options.clock.monotonicMs() < untilMs) this.#options.sleep(maxRetryMs / 5);
+      else if (this.#options.clock.monotonicMs() < untilMs) this.#options.sleep(flushRetryMs);
       else {
-        this.#hasGivenUp = true;
+        this.#hasFlushTimedOut = true;
         return;
       }
     }
@@ -101,13 +103,13 @@ export class LogOutput {
 
   /** Writes one chunk. The next follows in a later event loop turn, so that other tasks can run. */
   #writeNext(): void {
-    this.#isBusy = false;
-    if (this.#queuedLines.length === 0) return;
-    this.#isBusy = true;
-    const next = this.#nextChunk();
-    if (!this.#options.target.writeInThread) return this.#onWritten(this.#options.target.writeSync(next));
-    this.#bytesInThread = next.length;
-    this.#options.target.writeInThread(next, (bytesWritten) => {
+    this.#isBusy = this.#queuedLines.length > 0;
+    if (!this.#isBusy) return;
+    const { target } = this.#options;
+    const chunk = this.#nextChunk();
+    if (!target.writeInThread) return this.#onWritten(target.writeSync(chunk));
+    this.#bytesInThread = chunk.length;
+    target.writeInThread(chunk, (bytesWritten) => {
       // `flushSync` has already counted these bytes as written.
       if (this.#bytesInThread === 0) return;
       this.#bytesInThread = 0;
@@ -115,6 +117,7 @@ export class LogOutput {
     });
   }
 
+  /** Dequeues the written bytes and schedules the next write, with a backoff if the target was full. */
   #onWritten(bytesWritten: number): void {
     this.#consume(bytesWritten);
     if (this.#queuedBytes <= this.#options.maxBytes / 2) this.#reportDropped();
@@ -123,6 +126,7 @@ export class LogOutput {
     this.#retryMs = bytesWritten > 0 ? firstRetryMs : Math.min(maxRetryMs, this.#retryMs * 2);
   }
 
+  /** Returns the oldest lines that fit in one write, and at least one line. They remain queued. */
   #nextChunk(): Buffer {
     let bytes = 0;
     let count = 0;
@@ -134,13 +138,18 @@ export class LogOutput {
     return count === 1 ? this.#queuedLines[0]! : Buffer.concat(this.#queuedLines.slice(0, count), bytes);
   }
 
-  #consume(bytes: number): void {
-    this.#queuedBytes -= bytes;
-    let count = 0;
-    while (count < this.#queuedLines.length && this.#queuedLines[count]!.length <= bytes)
-      bytes -= this.#queuedLines[count++]!.length;
-    if (count > 0) this.#queuedLines.splice(0, count);
-    if (bytes > 0) this.#queuedLines[0] = this.#queuedLines[0]!.subarray(bytes);
+  /** Removes written bytes from the front of the queue. They may end in the middle of a line. */
+  #consume(bytesWritten: number): void {
+    const lines = this.#queuedLines;
+    this.#queuedBytes -= bytesWritten;
+    let remainingBytes = bytesWritten;
+    let lineCount = 0;
+    while (lineCount < lines.length && lines[lineCount]!.length <= remainingBytes) {
+      remainingBytes -= lines[lineCount]!.length;
+      lineCount++;
+    }
+    if (lineCount > 0) lines.splice(0, lineCount);
+    if (remainingBytes > 0) lines[0] = lines[0]!.subarray(remainingBytes);
   }
 
   /** Adds a line with the number of lines that were dropped. */
@@ -150,10 +159,10 @@ export class LogOutput {
     const msg = 'dropped log lines because the output was too slow';
     const line = { level: warnLevel, time, dropped: this.#unreportedDrops, msg };
     this.#unreportedDrops = 0;
-    this.#add(Buffer.from(this.#options.format(`${JSON.stringify(line)}\n`)));
+    this.#enqueue(Buffer.from(this.#options.format(`${JSON.stringify(line)}\n`)));
   }
 
-  #add(bytes: Buffer): void {
+  #enqueue(bytes: Buffer): void {
     this.#queuedLines.push(bytes);
     this.#queuedBytes += bytes.length;
   }

@@ -21,9 +21,9 @@ export function toText(json: string): string {
     return json;
   }
   const { level, time, msg = '', err, ...rest } = line;
-  const name = level === infoLevel ? '' : `${levels[level as number] ?? String(level)} `;
+  const levelPrefix = level === infoLevel ? '' : `${levels[level as number] ?? String(level)} `;
   const fields = fieldsAsText(rest);
-  const summary = `${timeOfDay(time)} ${name}${printable(msg)}${formatError(err)}`;
+  const summary = `${timeOfDay(time)} ${levelPrefix}${printable(msg)}${formatError(err)}`;
   return `${fields === '' ? summary : `${summary}  (${fields})`}\n${formatStack(err)}`;
 }
 
@@ -44,7 +44,7 @@ function formatError(err: unknown): string {
   return `: ${printable((err as LoggedError).message ?? err)}`;
 }
 
-/** Formats the stack frames, one per line. */
+/** Formats the stack frames, one per line. Returns an empty string if the error has its own message. */
 function formatStack(err: unknown): string {
   if (!hasOnlyStack(err)) return '';
   const frames = err.stack.split('\n').filter((frame) => frame.trim() !== '');
@@ -59,7 +59,7 @@ function hasOnlyStack(err: unknown): err is { readonly stack: string } {
 /** Formats the time in the local time zone, without the date. */
 function timeOfDay(time: unknown): string {
   const date = new Date(String(time));
-  return Number.isNaN(date.getTime()) ? '' : date.toTimeString().slice(0, 8);
+  return Number.isNaN(date.getTime()) ? '' : date.toTimeString().slice(0, 'HH:MM:SS'.length);
 }
 
 /** Escapes control characters, because text from clients must not control the terminal. */

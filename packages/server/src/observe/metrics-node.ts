@@ -32,6 +32,7 @@ export interface NodeStats {
   readonly failedMembers?: () => readonly number[];
   /** The leader's assessment. Undefined on a node without a log. */
   readonly assessment?: () => Assessment | undefined;
+  /** Connection statistics of the RPC port. */
   readonly mux: PortStats;
   readonly isReady: boolean;
   readonly sessions: number;
@@ -55,9 +56,7 @@ export async function nodeMetrics(
   return { text, type: metricsContentType };
 }
 
-/**
- * Returns all of a node's metrics except the request metrics. `docs/observability.md` describes which ones to watch.
- */
+/** Returns the metrics of a node's components. `docs/observability.md` describes which ones to watch. */
 function nodeFamilies(node: NodeStats): Family[] {
   return [
     ...serverFamilies(node),

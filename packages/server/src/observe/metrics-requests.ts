@@ -9,6 +9,8 @@ export const requestBoundsSeconds: readonly number[] = [
   0.00005, 0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
 ];
 
+const maxLoggedMessageLength = 200;
+
 /** The read-only HTTP and gRPC verbs. */
 const readingVerbs = /^(get(_|$)|head$|scan$)/;
 
@@ -66,10 +68,11 @@ export class RequestMetrics {
   readonly boundsSeconds: readonly number[] = requestBoundsSeconds;
   readonly slow: SlowLog;
   readonly #series: RequestSeries[] = [];
+  /** Error counts, keyed by the protocol and the error code with a space between them. */
   readonly #errors = new Map<string, number>();
   readonly #tracing: Tracing | undefined;
   /** Set if every request is logged. */
-  readonly #debug: Logger | undefined;
+  readonly #debugLogger: Logger | undefined;
   readonly #redisEffects = new Map<string, 'read' | 'write'>();
   /** Cleared after the first warning about a large value, so that it is logged only once. */
   #largeValueLogger: Logger | undefined;
@@ -78,6 +81,7 @@ export class RequestMetrics {
   readonly frequencies: KeyFrequencies;
   hits: number = 0;
   misses: number = 0;
+  /** Counts subscribers that were disconnected because this node missed messages, or because they read too slowly. */
   readonly disconnectedSubscribers: Record<'gap' | 'slow', number> = { gap: 0, slow: 0 };
   /**
    * How often acknowledged writes may have been lost, and the latest time. Survives the replacement of a standby node.
@@ -89,7 +93,7 @@ export class RequestMetrics {
   /** `debug` is a logger that writes debug lines. Without it, requests have no IDs. */
   constructor(
     slow: SlowLog,
-    parts: {
+    options: {
       readonly tracing?: Tracing;
       readonly logger?: Logger;
       readonly debug?: Logger | undefined;
@@ -97,15 +101,15 @@ export class RequestMetrics {
     } = {},
   ) {
     this.slow = slow;
-    this.frequencies = parts.frequencies ?? new KeyFrequencies();
-    this.#tracing = parts.tracing;
-    this.#largeValueLogger = parts.logger;
-    this.#debug = parts.debug;
+    this.frequencies = options.frequencies ?? new KeyFrequencies();
+    this.#tracing = options.tracing;
+    this.#largeValueLogger = options.logger;
+    this.#debugLogger = options.debug;
   }
 
   /** Returns the next request ID for the debug log, or undefined if requests are not being logged. */
   nextId(): number | undefined {
-    return this.#debug && ++this.#lastId;
+    return this.#debugLogger && ++this.#lastId;
   }
 
   get series(): readonly RequestSeries[] {
@@ -114,6 +118,7 @@ export class RequestMetrics {
 
   /** Registers the Redis commands for `effectOf`. Only some nodes load them. */
   addRedisCommands(commands: readonly { readonly name: string; readonly kind: string }[]): void {
+    // `_ro` marks read-only variants such as EVAL_RO. Of the connection commands, only publishing counts as a write.
     for (const { name, kind } of commands)
       if (kind === 'read' || name.endsWith('_ro')) this.#redisEffects.set(name, 'read');
       else if (kind !== 'session' || name.endsWith('publish')) this.#redisEffects.set(name, 'write');
@@ -135,7 +140,7 @@ export class RequestMetrics {
 
   /** Returns the series for a protocol and verb, creating it if necessary. Protocol servers keep the result. */
   seriesFor(protocol: string, verb: string): RequestSeries {
-    let series = this.#series.find((series) => series.protocol === protocol && series.verb === verb);
+    let series = this.#series.find((candidate) => candidate.protocol === protocol && candidate.verb === verb);
     if (!series) {
       series = new RequestSeries(protocol, verb);
       this.#series.push(series);
@@ -157,11 +162,13 @@ export class RequestMetrics {
     const { error } = details;
     series.observe(ms / 1_000);
     if (this.frequencies.isOn && !error) this.#countKey(series, details.key);
-    if (error) this.failed(series.protocol, error.code);
-    if (error) this.noteError(series.protocol, error.message);
+    if (error) {
+      this.failed(series.protocol, error.code);
+      this.noteError(series.protocol, error.message);
+    }
     const executionMs = Math.min(ms, doneAtMs - (details.turnMs ?? startMs));
     if (executionMs >= this.slow.floorMs) this.slow.note(series, executionMs, details.key, error?.code);
-    if (this.#debug) this.#logRequest(this.#debug, series, ms, details);
+    if (this.#debugLogger) this.#logRequest(this.#debugLogger, series, ms, details);
     if (this.#tracing?.isOn) {
       const endMs = Date.now();
       const { protocol, verb } = series;
@@ -178,7 +185,7 @@ export class RequestMetrics {
 
   /** Whether individual requests are logged or traced. */
   get tracesRequests(): boolean {
-    return this.#debug !== undefined || this.#tracing?.isOn === true;
+    return this.#debugLogger !== undefined || this.#tracing?.isOn === true;
   }
 
   /**
@@ -205,7 +212,7 @@ export class RequestMetrics {
   /** Logs the first rejection of an oversized value, because caching libraries often ignore write errors. */
   noteLargeValue(protocol: string, message: string): void {
     this.#largeValueLogger?.warn(
-      { protocol, error: message.slice(0, 200) },
+      { protocol, error: message.slice(0, maxLoggedMessageLength) },
       `rejected a value above ${settingAdvice('max-value-bytes', (name) => name, 'the value size limit')} or the memory limit, ` +
         'and the client may not report the error; ' +
         settingAdvice(
@@ -221,7 +228,7 @@ export class RequestMetrics {
   /** Returns all counts and resets them. */
   take(): RequestCounts {
     const { hits, misses } = this;
-    const series = this.#series
+    const usedSeries = this.#series
       .filter(({ count }) => count > 0)
       .map(({ protocol, verb, counts, count, sumSeconds }) => ({
         protocol,
@@ -239,14 +246,14 @@ export class RequestMetrics {
     this.#errors.clear();
     this.hits = 0;
     this.misses = 0;
-    return { series, errors, hits, misses };
+    return { series: usedSeries, errors, hits, misses };
   }
 
   /** Adds the counts of another instance. */
   add(counts: RequestCounts): void {
     for (const { protocol, verb, counts: bucketCounts, count, sumSeconds } of counts.series) {
       const series = this.seriesFor(protocol, verb);
-      for (const [at, number] of bucketCounts.entries()) series.counts[at]! += number;
+      for (const [bucket, bucketCount] of bucketCounts.entries()) series.counts[bucket]! += bucketCount;
       series.count += count;
       series.sumSeconds += sumSeconds;
     }

@@ -25,13 +25,14 @@ export interface CumulativeHistogram {
 }
 
 export function counter(name: string, help: string, ...values: (number | Sample)[]): Family {
-  return { name, help, type: 'counter', values: values.map(sample) };
+  return { name, help, type: 'counter', values: values.map(toSample) };
 }
 
 export function gauge(name: string, help: string, ...values: (number | Sample)[]): Family {
-  return { name, help, type: 'gauge', values: values.map(sample) };
+  return { name, help, type: 'gauge', values: values.map(toSample) };
 }
 
+/** Expands a histogram into its Prometheus series. The `le` label is a bucket's inclusive upper bound. */
 export function histogramSamples(
   name: string,
   histogram: CumulativeHistogram,
@@ -47,7 +48,7 @@ export function histogramSamples(
   ];
 }
 
-function sample(value: number | Sample): Sample {
+function toSample(value: number | Sample): Sample {
   return typeof value === 'number' ? { value } : value;
 }
 
@@ -109,8 +110,8 @@ export async function metricsText(families: readonly Family[]): Promise<string> 
   }
   const registry = new Registry();
   for (const family of families) {
-    // Register a plain object. The library's metric classes would need a label map per observation, and we have the
-    // values.
+    // The values are already aggregated, so register a plain object. The library's metric classes would need a label
+    // map for each observation.
     const metric = { ...family, aggregator: 'sum', get: async () => family, reset: () => {} };
     registry.registerMetric(metric as unknown as Metric);
   }

@@ -50,6 +50,7 @@ export interface Overview {
   readonly backup?: NodeStats['backup'];
   readonly memory: { readonly rssBytes: number; readonly heapBytes: number; readonly externalBytes: number };
   readonly connections: number;
+  /** The number of entries proposed on this node, and their total time from proposal to application. */
   readonly commit: { readonly count: number; readonly sumSeconds: number };
   readonly slowest: readonly SlowRequest[];
 }

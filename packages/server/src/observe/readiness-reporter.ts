@@ -19,6 +19,7 @@ export interface ReadinessReporterOptions {
   };
   readonly group: Pick<Group, 'isMember' | 'hasLeader'> &
     Partial<Pick<Group, 'log' | 'health'>> & { readonly quorum: Pick<QuorumWatch, 'fault'> };
+  /** Nothing is reported while this returns true. */
   readonly isReady: () => boolean;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -41,7 +42,7 @@ export class ReadinessReporter {
   #lastReadyAtMs = 0;
   /** How long the node must have been unready before the next warning. */
   #logAfterMs = firstWarningDelayMs;
-  #cancel: (() => void) | undefined;
+  #stopPolling: (() => void) | undefined;
 
   constructor(options: ReadinessReporterOptions) {
     this.#options = options;
@@ -53,8 +54,9 @@ export class ReadinessReporter {
     const { id, bootstrap, inMemory, dataDir } = settings;
     const { serf, joiner, log } = localNode;
     this.#lastReadyAtMs = clock.monotonicMs();
-    this.#cancel = clock.every(pollIntervalMs, () => this.#poll());
-    if (bootstrap || joiner.addresses.length > 0 || log?.cluster !== undefined) return;
+    this.#stopPolling = clock.every(pollIntervalMs, () => this.#poll());
+    const canFindCluster = bootstrap || joiner.addresses.length > 0 || log?.cluster !== undefined;
+    if (canFindCluster) return;
     const prefix = inMemory ? 'neither' : `no cluster was found in ${settingName('data-dir')} ${dataDir}, and neither`;
     logger.warn(
       { id },
@@ -66,8 +68,8 @@ export class ReadinessReporter {
   }
 
   stop(): void {
-    this.#cancel?.();
-    this.#cancel = undefined;
+    this.#stopPolling?.();
+    this.#stopPolling = undefined;
   }
 
   #poll(): void {
@@ -90,11 +92,12 @@ export class ReadinessReporter {
   #whyNotReady(): string | undefined {
     const { localNode, group } = this.#options;
     const cluster = localNode.log?.cluster;
-    if (cluster === undefined) return `this node has not joined a cluster; ${this.#describePool()}${this.#advice()}`;
+    if (cluster === undefined)
+      return `this node has not joined a cluster; ${this.#describePool()}${this.#bootstrapAdvice()}`;
     if (group.hasLeader) return group.health?.node.checkStuck();
     const { fault } = group.quorum;
     if (fault !== undefined) return `${fault}${this.#takeoverAdvice()}`;
-    const survivors = this.#survivors(cluster);
+    const survivors = this.#survivorNames(cluster);
     if (survivors.length > 0)
       return (
         `cluster ${cluster} cannot elect a leader to add this node, because at least half of its members were ` +
@@ -129,17 +132,17 @@ export class ReadinessReporter {
     );
   }
 
-  /** Returns the live members that are reporting a permanent loss of the cluster's majority. */
-  #survivors(cluster: string): string[] {
+  /** Names up to `maxListedMembers` live members that report a permanent loss of the cluster's majority. */
+  #survivorNames(cluster: string): string[] {
     const isSurvivor = (member: Member): boolean =>
       member.status === 'alive' && announcementOf(member).cluster === cluster && announcementOf(member).hasLostQuorum;
-    return this.#others()
+    return this.#otherMembers()
       .filter(isSurvivor)
       .slice(0, maxListedMembers)
       .map(({ name }) => name);
   }
 
-  #others(): Member[] {
+  #otherMembers(): Member[] {
     const { settings, localNode } = this.#options;
     return localNode.serf.members().filter(({ name }) => name !== settings.id);
   }
@@ -147,7 +150,7 @@ export class ReadinessReporter {
   /** Describes the gossip pool apart from this node. */
   #describePool(): string {
     const { joiner } = this.#options.localNode;
-    const others = this.#others();
+    const others = this.#otherMembers();
     const names = others
       .slice(0, maxListedMembers)
       .map(({ name, status }) => (status === 'alive' ? name : `${name} (${status})`));
@@ -157,10 +160,10 @@ export class ReadinessReporter {
     return fault === undefined ? pool : `${pool}, and no peer is reachable at ${addresses.join(', ')} (${fault})`;
   }
 
-  /** Returns advice on forming a cluster from the gossip pool. */
-  #advice(): string {
+  /** Returns advice on forming a cluster as a suffix for the text from `#describePool`. May be empty. */
+  #bootstrapAdvice(): string {
     const { joiner } = this.#options.localNode;
-    const others = this.#others().filter(({ status }) => status === 'alive');
+    const others = this.#otherMembers().filter(({ status }) => status === 'alive');
     if (others.length === 0)
       return joiner.addresses.length > 0 ? '' : `; use ${bootstrapName()} or ${settingName('join')}`;
     const clusters = new Set(others.map((member) => announcementOf(member).cluster).filter((cluster) => cluster));

@@ -16,6 +16,7 @@ export interface RequestSample extends RequestTotals {
   readonly monotonicMs: number;
 }
 
+/** Sums the reads and writes of all protocols. Other requests, such as PING, are left out. */
 export function requestTotals(metrics: RequestMetrics): RequestTotals {
   let reads = 0;
   let writes = 0;
@@ -30,7 +31,7 @@ export function requestTotals(metrics: RequestMetrics): RequestTotals {
   return { reads, writes, hits: metrics.hits, misses: metrics.misses, seconds };
 }
 
-const intervalMs = 5_000;
+const sampleIntervalMs = 5_000;
 const retentionMs = 3_600_000;
 
 /** Keeps the last hour's counters for the web UI's charts. Its timer also expires the slow log. */
@@ -46,7 +47,7 @@ export class RequestHistory {
   }
 
   start(): void {
-    this.#stopTimer ??= this.#clock.every(intervalMs, () => {
+    this.#stopTimer ??= this.#clock.every(sampleIntervalMs, () => {
       this.#takeSample();
       this.#metrics.slow.expire();
     });

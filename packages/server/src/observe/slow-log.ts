@@ -18,6 +18,9 @@ const maxSlowRequests = 20;
 const retentionMs = 10 * 60_000;
 /** Maximum number of log lines about slow requests per second. The next line reports how many were suppressed. */
 const linesPerSecond = 10;
+/** Time that new nodes need after a cluster change to catch up and warm up. */
+const settlingMs = 5_000;
+const maxShownKeyBytes = 64;
 
 /**
  * Records slow requests. Those above the threshold (`--slow-request`) are logged, at most ten distinct requests per
@@ -26,7 +29,7 @@ const linesPerSecond = 10;
  */
 export class SlowLog {
   readonly maxLength: number = maxSlowRequests;
-  /** Faster requests need not be recorded. */
+  /** A request that is faster than this would be neither logged nor listed, so callers can skip `note`. */
   floorMs = 0;
   #thresholdMs: number;
   readonly #clock: Clock;
@@ -34,7 +37,7 @@ export class SlowLog {
   /** Slowest first. Invariant: at most `maxSlowRequests` requests. */
   #slowest: SlowRequest[] = [];
   /** The monotonic second that `#loggedThisSecond` covers, or -1 before the first log line. */
-  #second = -1;
+  #currentSecond = -1;
   /** The requests logged in this second. Pipelined requests finish together, and would produce duplicate lines. */
   readonly #loggedThisSecond = new Set<string>();
   #delaysExpectedUntilMs = Number.NEGATIVE_INFINITY;
@@ -110,24 +113,25 @@ export class SlowLog {
   }
 
   #updateFloor(): void {
-    const min = this.#slowest.length < maxSlowRequests ? 0 : this.#slowest.at(-1)!.ms;
-    this.floorMs = this.thresholdMs > 0 ? Math.min(min, this.thresholdMs) : min;
+    const minListedMs = this.#slowest.length < maxSlowRequests ? 0 : this.#slowest.at(-1)!.ms;
+    this.floorMs = this.thresholdMs > 0 ? Math.min(minListedMs, this.thresholdMs) : minListedMs;
   }
 
   #log(slowRequest: SlowRequest): void {
     const second = Math.floor(this.#clock.monotonicMs() / 1_000);
-    if (second !== this.#second) {
-      this.#second = second;
+    if (second !== this.#currentSecond) {
+      this.#currentSecond = second;
       this.#loggedThisSecond.clear();
     }
-    const request = `${slowRequest.protocol} ${slowRequest.verb} ${slowRequest.error} ${redactKey(slowRequest.key)}`;
-    if (this.#loggedThisSecond.has(request) || this.#loggedThisSecond.size >= linesPerSecond) {
+    const signature = `${slowRequest.protocol} ${slowRequest.verb} ${slowRequest.error} ${redactKey(slowRequest.key)}`;
+    if (this.#loggedThisSecond.has(signature) || this.#loggedThisSecond.size >= linesPerSecond) {
       this.#suppressedCount++;
       return;
     }
-    this.#loggedThisSecond.add(request);
+    this.#loggedThisSecond.add(signature);
     const { atMs: _, error, ...fields } = slowRequest;
-    const isExpected = !error && this.#clock.monotonicMs() - slowRequest.ms < this.#delaysExpectedUntilMs;
+    const startedAtMs = this.#clock.monotonicMs() - slowRequest.ms;
+    const isExpected = !error && startedAtMs < this.#delaysExpectedUntilMs;
     this.#logger[isExpected ? 'info' : 'warn'](
       {
         ...fields,
@@ -142,14 +146,10 @@ export class SlowLog {
   }
 }
 
-/** Time that new nodes need after a cluster change to catch up and warm up. */
-const settlingMs = 5_000;
-const maxShownBytes = 64;
-
-/** Escapes a key for a log line and for an HTML page. */
+/** Truncates a key for display, and escapes control characters and invalid UTF-8. Does not escape HTML. */
 export function printableKey(key: Uint8Array | undefined): string {
   if (!key) return '';
-  const text = Buffer.from(key.buffer, key.byteOffset, Math.min(key.length, maxShownBytes)).toString('utf8');
+  const text = Buffer.from(key.buffer, key.byteOffset, Math.min(key.length, maxShownKeyBytes)).toString('utf8');
   const escaped = text.replace(/[\p{C}\ufffd]/gu, (char) => `\\u{${char.codePointAt(0)!.toString(16)}}`);
-  return key.length > maxShownBytes ? `${escaped}…` : escaped;
+  return key.length > maxShownKeyBytes ? `${escaped}…` : escaped;
 }

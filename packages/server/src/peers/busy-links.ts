@@ -43,7 +43,7 @@ export class BusyLinks {
     return this.#links.some((link) => link.peer === peer);
   }
 
-  /** Adds a socket on which both sides have authenticated with the shared key. */
+  /** Adds a socket on which both sides have authenticated with the shared key. `side` is `dial` if we dialed. */
   add(peer: NodeId, socket: Socket, { dialNonce, answerNonce }: Nonces, side: 'dial' | 'answer'): void {
     const { keys, onMessages, clock } = this.#options;
     const otherSide = side === 'dial' ? 'answer' : 'dial';
@@ -53,7 +53,8 @@ export class BusyLinks {
     const receive = (_kind: number, frame: Uint8Array): void => {
       const body = new Uint8Array(frame.subarray(proofBytes));
       const signedBytes = withSequence(receiveSequence++, body);
-      if (verifyProof(frame.subarray(0, proofBytes), keys(), `${otherSide}-busy`, dialNonce, answerNonce, signedBytes))
+      const proof = frame.subarray(0, proofBytes);
+      if (verifyProof(proof, keys(), `${otherSide}-busy`, dialNonce, answerNonce, signedBytes))
         onMessages(peer, decodeMessages(body));
       else disconnect();
     };
@@ -61,6 +62,7 @@ export class BusyLinks {
       socket,
       {
         onApplicationFrame: receive,
+        // Only application frames carry a proof, so anything else closes the connection.
         onMessages: disconnect,
         onSnapshotPiece: disconnect,
         onSnapshotAck: disconnect,
@@ -87,10 +89,10 @@ export class BusyLinks {
 
   /** Closes the connections to `peer`, or all connections if it is omitted. */
   close(peer?: NodeId): void {
-    for (const link of this.#links) if ((peer ?? link.peer) === link.peer) link.connection.destroy();
+    for (const link of this.#links) if (peer === undefined || link.peer === peer) link.connection.destroy();
   }
 }
 
-function withSequence(position: number, body: Uint8Array): Uint8Array {
-  return new ByteWriter(8 + body.length).u64(position).raw(body).finish();
+function withSequence(sequence: number, body: Uint8Array): Uint8Array {
+  return new ByteWriter(8 + body.length).u64(sequence).raw(body).finish();
 }

@@ -29,7 +29,7 @@ export interface OpenDial extends DialResult {
 /**
  * Initial and maximum delays of the exponential redial backoff. The maximum is below the shortest election timeout. A
  * leaderless node sends only when it starts an election, so this lets it dial every time, and reach a restarted
- * bootstrap node within `contactWaitMs`.
+ * bootstrap node while it is still waiting to be contacted (`contactWaitMs`).
  */
 const firstRetryMs = 50;
 const maxRetryMs = 400;
@@ -45,10 +45,13 @@ const maxDialAgeMs = 60_000;
 
 interface DialState {
   isPending: boolean;
+  /** The backoff that follows the next failure. */
   retryMs: number;
+  /** The monotonic time at which the current backoff ends. */
   notBeforeMs: number;
   /** When the direct address may be tried again. */
   directNotBeforeMs: number;
+  /** The error message of the last attempt, or an empty string if it succeeded. */
   lastFailure: string;
 }
 
@@ -74,23 +77,26 @@ export class Dials {
   /** Dials a peer at its direct address if it has one, and falls back to its RPC address. */
   dial(id: NodeId): void {
     const dial = this.#ensureStateIfDue(id);
-    if (dial) this.#begin(id, dial, () => this.#connect(id, dial));
+    if (dial) this.#startAttempt(id, dial, () => this.#connect(id, dial));
   }
 
   /** Dials the RPC address, to verify that the peer is reachable there. */
   dialRpc(id: NodeId): void {
     const dial = this.#ensureStateIfDue(id);
-    if (dial) this.#begin(id, dial, () => this.#connectRpc(id));
+    if (dial) this.#startAttempt(id, dial, () => this.#connectRpc(id));
   }
 
-  /** Tries to open a direct connection to a peer that is currently connected only through I/O threads. */
+  /**
+   * Tries to open a direct connection to a peer that is currently connected only through I/O threads, at most once per
+   * `directRetryMs`. A peer without a direct address no longer has I/O threads, so its RPC address is used.
+   */
   dialDirect(id: NodeId): void {
     const dial = this.#ensureStateIfDue(id);
     const nowMs = this.#options.clock.monotonicMs();
     if (!dial || nowMs < dial.directNotBeforeMs) return;
     dial.directNotBeforeMs = nowMs + directRetryMs;
     const directAddress = this.#options.directAddressOf?.(id);
-    this.#begin(id, dial, () => (directAddress ? this.#connectDirect(id, directAddress) : this.#connectRpc(id)));
+    this.#startAttempt(id, dial, () => (directAddress ? this.#connectDirect(id, directAddress) : this.#connectRpc(id)));
   }
 
   /** Opens the extra connection on which a leader announces that it is busy (`BusyLinks`). Undefined on failure. */
@@ -126,7 +132,7 @@ export class Dials {
     return mayDial && addressOf(id) ? dial : undefined;
   }
 
-  #begin(id: NodeId, dial: DialState, connect: () => Promise<OpenDial>): void {
+  #startAttempt(id: NodeId, dial: DialState, connect: () => Promise<OpenDial>): void {
     const { clock, addressOf, logger, onOpen, onRefusal } = this.#options;
     const address = addressOf(id)!;
     dial.isPending = true;
@@ -153,6 +159,7 @@ export class Dials {
     );
   }
 
+  /** Tries the direct address unless it has failed recently, and then the RPC address. */
   async #connect(id: NodeId, dial: DialState): Promise<OpenDial> {
     const { clock, directAddressOf, logger } = this.#options;
     const directAddress = clock.monotonicMs() < dial.directNotBeforeMs ? undefined : directAddressOf?.(id);
@@ -185,7 +192,7 @@ export class Dials {
     const abort = (): void => abortController.abort();
     const stopping = this.#stopping.signal;
     stopping.addEventListener('abort', abort, { once: true });
-    const cancel = clock.after(directTimeoutMs, abort);
+    const cancelTimeout = clock.after(directTimeoutMs, abort);
     try {
       return {
         ...(await dialPeer(address, id, identity(), abortController.signal, security)),
@@ -193,7 +200,7 @@ export class Dials {
         isRelayed: false,
       };
     } finally {
-      cancel();
+      cancelTimeout();
       stopping.removeEventListener('abort', abort);
     }
   }

@@ -23,6 +23,12 @@ import {
 const forwardFormat = 1;
 const OutcomeTag = { reply: 0, error: 1 } as const;
 
+// Estimates for the initial buffer sizes. A buffer grows if necessary.
+const requestHeaderBytes = 32;
+const responseHeaderBytes = 16;
+const typicalCommandBytes = 64;
+const typicalOutcomeBytes = 10;
+
 /** The result of a command: its reply, or an error. */
 export type Outcome = Reply | DcacheError;
 
@@ -42,13 +48,13 @@ export interface ForwardResponse {
   readonly outcomes: readonly Outcome[];
 }
 
-/** Encodes a batch of writes. `bytes` is their approximate size, so that the buffer need not grow. */
+/** Encodes a batch of writes. `batch` is its ID, which the response echoes. `estimatedBytes` sizes the buffer. */
 export function encodeForwardRequest(
   batch: number,
   writes: readonly ForwardedCommand[],
-  bytes: number = writes.length * 64,
+  estimatedBytes: number = writes.length * typicalCommandBytes,
 ): Uint8Array {
-  const writer = new ByteWriter(bytes + 32);
+  const writer = new ByteWriter(estimatedBytes + requestHeaderBytes);
   writer.u8(forwardFormat).varint(batch).varint(writes.length);
   for (const { command, session } of writes) writeLogCommand(writer, command, session);
   return writer.finish();
@@ -64,7 +70,7 @@ export function decodeForwardRequest(bytes: Uint8Array): ForwardRequest {
 }
 
 export function encodeForwardResponse(response: ForwardResponse): Uint8Array {
-  const writer = new ByteWriter(16 + response.outcomes.length * 10);
+  const writer = new ByteWriter(responseHeaderBytes + response.outcomes.length * typicalOutcomeBytes);
   writer.u8(forwardFormat).varint(response.batch).varint(response.outcomes.length);
   for (const outcome of response.outcomes) writeOutcome(writer, outcome);
   return writer.finish();

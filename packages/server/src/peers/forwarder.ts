@@ -18,7 +18,10 @@ import {
   type Outcome,
 } from './forward-codec.js';
 
-// Append only: these numbers are the protocol. Raft uses the kinds below 64, and 71 to 73 are retired.
+/**
+ * The kinds of all application frames on a peer connection. `request` and `response` carry forwarded writes.
+ * Append only: these numbers are the protocol. Raft uses the kinds below 64, and 71 to 73 are retired.
+ */
 export const ForwardFrame = {
   request: 64,
   response: 65,
@@ -75,17 +78,17 @@ const maxCopiedFrameBytes = 65_536;
 const noWrites: readonly WaitingWrite[] = [];
 
 /**
- * Forwards the writes of this node's clients to the leader. All writes of one event loop turn are sent in one
- * frame of at most 1 MiB. Every write settles: with its reply, with a `NotAppendedError` if the leader certainly did
+ * Forwards the writes of this node's clients to the leader. All writes of one event loop turn are sent together, in
+ * frames of at most 1 MiB. Every write settles: with its reply, with a `NotAppendedError` if the leader certainly did
  * not accept it, or with `unknown-outcome`.
  */
 export class Forwarder {
   readonly #sender: FrameSender;
   readonly #clock: Clock;
   readonly #timeoutMs: number;
-  readonly #batches = new Map<number, Batch>();
-  #queued = new Map<number, WaitingWrite[]>();
-  #nextBatch = 1;
+  readonly #sentBatches = new Map<number, Batch>();
+  #queuedByLeader = new Map<number, WaitingWrite[]>();
+  #nextBatchId = 1;
 
   constructor(sender: FrameSender, clock: Clock, timeoutMs: number) {
     this.#sender = sender;
@@ -95,21 +98,21 @@ export class Forwarder {
 
   /** Number of unanswered batches. */
   get inFlight(): number {
-    return this.#batches.size;
+    return this.#sentBatches.size;
   }
 
   /** Queues a write for the leader `to`. It is sent at the end of this event loop turn. */
   add(to: number, write: WaitingWrite): void {
-    if (this.#queued.size === 0) setImmediate(() => this.#flush());
-    const queue = this.#queued.get(to);
+    if (this.#queuedByLeader.size === 0) setImmediate(() => this.#flush());
+    const queue = this.#queuedByLeader.get(to);
     if (queue) queue.push(write);
-    else this.#queued.set(to, [write]);
+    else this.#queuedByLeader.set(to, [write]);
   }
 
   /** Processes a response frame from `from`. Throws a `BytesError` if it is invalid. */
   receive(from: number, payload: Uint8Array): void {
     const response = decodeForwardResponse(payload);
-    const batch = this.#batches.get(response.batch);
+    const batch = this.#sentBatches.get(response.batch);
     // Ignore a late response to a batch that has timed out. It is not a protocol error.
     if (!batch || batch.to !== from) return;
     if (response.outcomes.length !== batch.waiting.length)
@@ -122,25 +125,25 @@ export class Forwarder {
 
   /** Called when the connection to `id` has closed. Writes that were sent over it may have been accepted. */
   linkDown(id: number): void {
-    for (const [batchId, batch] of this.#batches)
+    for (const [batchId, batch] of this.#sentBatches)
       if (batch.to === id) this.#failBatch(batchId, batch, `lost the connection to the leader (${id})`);
   }
 
   /** Fails the batches sent to previous leaders, which may never respond, so that they can be retried on `leader`. */
   setLeader(leader: number): void {
-    for (const [batchId, batch] of this.#batches)
+    for (const [batchId, batch] of this.#sentBatches)
       if (batch.to !== leader) this.#failBatch(batchId, batch, `the leader changed before node ${batch.to} responded`);
   }
 
   #flush(): void {
-    const queued = this.#queued;
-    this.#queued = new Map();
+    const queued = this.#queuedByLeader;
+    this.#queuedByLeader = new Map();
     for (const [to, writes] of queued)
       for (const batch of splitBatches(writes, maxBatchBytes)) this.#sendBatch(to, batch);
   }
 
   #sendBatch(to: number, writes: readonly WaitingWrite[]): void {
-    const batchId = this.#nextBatch++;
+    const batchId = this.#nextBatchId++;
     let sendResult: ReturnType<FrameSender['sendFrame']>;
     try {
       const frame = encodeForwardRequest(batchId, writes, totalBytes(writes));
@@ -149,26 +152,26 @@ export class Forwarder {
       for (const write of writes) write.reject(error);
       return;
     }
-    if (sendResult === 'sent') {
-      // Allow more time for large batches, which take the leader longer to process.
-      const items = writes.reduce((sum, { command }) => sum + itemCount(command), 0);
-      const timeoutFactor = Math.max(1, totalBytes(writes) / bytesPerTimeout, items / itemsPerTimeout);
-      const timeoutMs = this.#timeoutMs * Math.ceil(timeoutFactor);
-      const batch: Batch = {
-        to,
-        waiting: writes,
-        cancelTimer: this.#clock.after(timeoutMs, () =>
-          this.#failBatch(batchId, batch, `the leader (${to}) did not respond within ${timeoutMs} ms`),
-        ),
-      };
-      this.#batches.set(batchId, batch);
+    if (sendResult !== 'sent') {
+      const error =
+        sendResult === 'busy'
+          ? new DcacheError('busy', 'the send buffer for the leader is full; try again in a moment')
+          : new NotAppendedError(`there is no connection to the leader (${to}) yet`);
+      for (const write of writes) write.reject(error);
       return;
     }
-    const error =
-      sendResult === 'busy'
-        ? new DcacheError('busy', 'the send buffer for the leader is full; try again in a moment')
-        : new NotAppendedError(`there is no connection to the leader (${to}) yet`);
-    for (const write of writes) write.reject(error);
+    // Allow more time for large batches, which take the leader longer to process.
+    const totalItems = writes.reduce((sum, { command }) => sum + itemCount(command), 0);
+    const timeoutFactor = Math.max(1, totalBytes(writes) / bytesPerTimeout, totalItems / itemsPerTimeout);
+    const timeoutMs = this.#timeoutMs * Math.ceil(timeoutFactor);
+    const batch: Batch = {
+      to,
+      waiting: writes,
+      cancelTimer: this.#clock.after(timeoutMs, () =>
+        this.#failBatch(batchId, batch, `the leader (${to}) did not respond within ${timeoutMs} ms`),
+      ),
+    };
+    this.#sentBatches.set(batchId, batch);
   }
 
   #failBatch(batchId: number, batch: Batch, reason: string): void {
@@ -183,7 +186,7 @@ export class Forwarder {
    */
   #removeBatch(batchId: number, batch: Batch): readonly WaitingWrite[] {
     batch.cancelTimer();
-    this.#batches.delete(batchId);
+    this.#sentBatches.delete(batchId);
     const { waiting: writes } = batch;
     batch.waiting = noWrites;
     return writes;

@@ -38,12 +38,12 @@ export class NodeSession {
     return undefined;
   }
 
-  /** Like `nextStamp`, but opens a session if necessary, using `open` to submit the command. */
-  async acquireStamp(open: (command: Command) => Promise<Reply>): Promise<SessionStamp> {
+  /** Like `nextStamp`, but opens a session if necessary, using `submit` to submit the command. */
+  async acquireStamp(submit: (command: Command) => Promise<Reply>): Promise<SessionStamp> {
     for (;;) {
       const stamp = this.nextStamp();
       if (stamp) return stamp;
-      await this.#open(open);
+      await this.#openSession(submit);
     }
   }
 
@@ -57,10 +57,12 @@ export class NodeSession {
     this.#sessions.delete(session);
   }
 
-  #open(open: (command: Command) => Promise<Reply>): Promise<void> {
+  /** Opens another session. Concurrent callers share one attempt. */
+  #openSession(submit: (command: Command) => Promise<Reply>): Promise<void> {
     this.#opening ??= (async () => {
-      const reply = await open({ type: CommandType.openSession, ttlMs: sessionTtlMs });
+      const reply = await submit({ type: CommandType.openSession, ttlMs: sessionTtlMs });
       if (reply.type !== ReplyType.ok) throw new Error(`unexpected reply type ${reply.type} when opening a session`);
+      // The revision in the reply is the new session's ID.
       this.#sessions.set(reply.revision, new WriteSequence(reply.revision));
     })().finally(() => {
       this.#opening = undefined;

@@ -50,10 +50,10 @@ export function verifyProof(
   answerNonce: Uint8Array,
   transcript: Uint8Array,
 ): boolean {
-  let isKnown = false;
+  let isValid = false;
   for (const key of keys) {
     const expected = prove(key, direction, dialNonce, answerNonce, transcript);
-    if (proof.length === expected.length && timingSafeEqual(proof, expected)) isKnown = true;
+    if (proof.length === expected.length && timingSafeEqual(proof, expected)) isValid = true;
   }
-  return isKnown;
+  return isValid;
 }

@@ -49,6 +49,7 @@ const handshakeTimeoutMs = 5_000;
 /** The size of the length that precedes each handshake message. Proofs do not cover it. */
 const lengthPrefixBytes = 2;
 
+/** The peer closed the connection before the handshake was complete. */
 class ClosedEarlyError extends Error {}
 
 /** The ways in which peers authenticate. Without any of these, only the cluster ID is checked. */
@@ -139,18 +140,18 @@ export async function dialPeer(
 }
 
 /** Adds the probable cause to an error, if its code shows one. */
-function withProbableCause(error: NodeJS.ErrnoException, isSecure: boolean): Error {
+function withProbableCause(error: NodeJS.ErrnoException, usesTls: boolean): Error {
   const { message, code = '' } = error;
-  if (isSecure && /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/.test(code))
+  if (usesTls && /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/.test(code))
     return new Error(`${message}: the peer does not use TLS; set the TLS flags on all nodes or on none`, {
       cause: error,
     });
-  if (isSecure && /^ERR_SSL_.*ALERT/.test(code))
+  if (usesTls && /^ERR_SSL_.*ALERT/.test(code))
     return new Error(
       `${message}: the peer rejected this node's certificate (--peer-tls-cert-file); it must be signed by a CA that the peer trusts`,
       { cause: error },
     );
-  if (!isSecure && error instanceof ClosedEarlyError)
+  if (!usesTls && error instanceof ClosedEarlyError)
     return new Error(`${message}: the peer may require TLS, but this node was started without it`, { cause: error });
   return error;
 }
@@ -177,8 +178,8 @@ async function performHandshake(
     time: self.time,
   });
   socket.write(hello);
-  const body = await readHandshake(socket);
-  const { answer: response, fields, proof, gossip, time } = decodeHelloResponse(body);
+  const responseBody = await readHandshake(socket);
+  const { answer: response, fields, proof, gossip, time } = decodeHelloResponse(responseBody);
   if (isTooOld(response.feature, self.level)) throw new Error(tooOldMessage('that node', response.feature));
   if (response.status !== HelloStatus.ok) throw new PeerRefusal(response, gossip);
   const helloBytes = hello.subarray(peerPreface.length + lengthPrefixBytes);
@@ -187,19 +188,25 @@ async function performHandshake(
     if (proof.length > 0)
       throw new Error(`the peer has a Serf key and this node has none; set ${settingName('encrypt')}`);
     const tokenKeys = security.tokenKeys?.();
-    const exchange = { dialNonce: nonce, answerNonce: response.nonce, transcript: concatBytes([helloBytes, body]) };
+    const exchange = {
+      dialNonce: nonce,
+      answerNonce: response.nonce,
+      transcript: concatBytes([helloBytes, responseBody]),
+    };
+    // A nonce without a proof asks this node to prove that it has a token.
     const demandsToken = response.nonce.length > 0;
-    const isProven =
-      demandsToken && (await proveToken(socket, tokenKeys ?? [], exchange, (from) => readHandshake(from)));
+    const isProven = demandsToken ? await proveToken(socket, tokenKeys ?? [], exchange, readHandshake) : false;
+    // Only a node that has tokens itself can insist on a proof.
     const refusal = isProven || !tokenKeys ? undefined : security.refusalOf?.(security.nameOf?.(to));
     if (refusal !== undefined) throw new Error(`not accepted: ${refusal}`);
     return { socket, time, feature, isProven };
   }
   if (!verifyProof(proof, keys, 'answer', nonce, response.nonce, concatBytes([helloBytes, fields])))
     throw new Error("the peer does not have this node's Serf key");
-  socket.write(withLength(prove(keys[0]!, 'dial', nonce, response.nonce, concatBytes([helloBytes, body]))));
+  socket.write(withLength(prove(keys[0]!, 'dial', nonce, response.nonce, concatBytes([helloBytes, responseBody]))));
   const nonces = { dialNonce: nonce, answerNonce: response.nonce };
-  return { ...(await encrypt(socket, 'server', response.protocol, nonces, security)), time, feature, isProven: true };
+  const connection = await encrypt(socket, 'server', response.protocol, nonces, security);
+  return { ...connection, time, feature, isProven: true };
 }
 
 /**
@@ -285,18 +292,15 @@ async function respondWithoutKeys(
   const responseBytes = encodeHelloResponse(encodeResponseFields(response), new Uint8Array(), gossip, self.time);
   socket.write(responseBytes);
   if (response.status !== HelloStatus.ok) return { refusal: response.message, isProven: false };
+  // The response has no nonce if this node has no tokens, in which case it needs no proof.
   if (response.nonce.length === 0) return { refusal: undefined, isProven: false };
   const exchange = {
     dialNonce: hello.nonce,
     answerNonce: response.nonce,
     transcript: concatBytes([helloBytes, responseBytes.subarray(lengthPrefixBytes)]),
   };
-  return verifyPeerToken(
-    socket,
-    tokenKeys!,
-    exchange,
-    (from) => readHandshake(from),
-    () => security.refusalOf?.(security.nameOf?.(hello.from)),
+  return verifyPeerToken(socket, tokenKeys!, exchange, readHandshake, () =>
+    security.refusalOf?.(security.nameOf?.(hello.from)),
   );
 }
 
@@ -326,34 +330,35 @@ async function verifyPeerKey(
 function readHandshake(socket: Socket, prefaceBytes = 0): Promise<Uint8Array> {
   return new Promise((resolve, reject) => {
     let buffered = Buffer.alloc(0);
-    const done = (settle: () => void): void => {
+    const cleanUp = (): void => {
       clearTimeout(timer);
-      socket.off('readable', poll).off('error', fail).off('end', onClose).off('close', onClose);
-      settle();
+      socket.off('readable', onReadable).off('error', fail).off('end', onClose).off('close', onClose);
     };
-    const fail = (error: Error): void => done(() => reject(error));
+    const fail = (error: Error): void => {
+      cleanUp();
+      reject(error);
+    };
     const onClose = (): void => fail(new ClosedEarlyError('the connection closed during the handshake'));
     const timer = setTimeout(
       () => fail(new Error(`the handshake timed out after ${handshakeTimeoutMs} ms`)),
       handshakeTimeoutMs,
     );
-    const poll = (): void => {
+    const onReadable = (): void => {
       const chunk = socket.read() as Buffer | null;
       if (chunk === null) return;
       buffered = Buffer.concat([buffered, chunk]);
       try {
         const message = splitHandshake(buffered, prefaceBytes);
         if (!message) return;
-        done(() => {
-          socket.pause();
-          if (message.rest.length > 0) socket.unshift(message.rest);
-          resolve(message.body);
-        });
+        cleanUp();
+        socket.pause();
+        if (message.rest.length > 0) socket.unshift(message.rest);
+        resolve(message.body);
       } catch (error) {
         fail(error as Error);
       }
     };
-    socket.on('readable', poll).on('error', fail).on('end', onClose).on('close', onClose);
+    socket.on('readable', onReadable).on('error', fail).on('end', onClose).on('close', onClose);
   });
 }
 

@@ -31,20 +31,21 @@ export function startTls(
   let timer: NodeJS.Timeout;
   return new Promise<Socket>((resolve, reject) => {
     const fail = (cause: Error): void => reject(new Error(`the TLS handshake failed: ${cause.message}`, { cause }));
-    const onSecure = (secure: TLSSocket): void => {
-      secure.on('error', fail);
-      if (secure.authorized) resolve(secure);
+    const onSecure = (tlsSocket: TLSSocket): void => {
+      tlsSocket.on('error', fail);
+      if (tlsSocket.authorized) resolve(tlsSocket);
       else fail(new Error("the peer's certificate does not match any of this node's keys"));
     };
     timer = setTimeout(() => fail(new Error(`no response within ${timeoutMs} ms`)), timeoutMs);
     socket.once('close', () => fail(new Error('the connection closed')));
     if (role === 'server') {
+      // This server never listens. It only runs the TLS handshake on the existing socket.
       createServer({ ...options, requestCert: true }, onSecure)
         .on('tlsClientError', fail)
         .emit('connection', socket);
     } else {
-      const secure: TLSSocket = connect({ ...options, socket, servername: peerName }, () => onSecure(secure));
-      secure.on('error', fail);
+      const tlsSocket: TLSSocket = connect({ ...options, socket, servername: peerName }, () => onSecure(tlsSocket));
+      tlsSocket.on('error', fail);
     }
   }).finally(() => clearTimeout(timer));
 }

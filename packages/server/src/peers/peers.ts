@@ -56,6 +56,12 @@ export type Reply = (kind: number, payload: Uint8Array) => boolean;
 /** The maximum number of connections per peer. This allows for both sides dialing, plus half-open connections. */
 const maxLinks = 4;
 
+/** The default size limit of a connection's send queue. */
+const maxOutboundBytes = 64 * 1_048_576;
+
+/** A rejected peer's name is untrusted, so it is truncated to this length in the log. */
+const maxLoggedNameLength = 64;
+
 /** How many peers' handshakes are remembered. An in-memory node gets a new ID on every start, so a cap is needed. */
 const maxRememberedHandshakes = 256;
 
@@ -97,16 +103,16 @@ export class Peers implements Transport, FrameSender {
   /** Extra connections on which a leader announces that it is busy, so that its followers start no election. */
   readonly #busyLinks: BusyLinks;
   readonly #stopping = new AbortController();
-  readonly #refusals: RepeatFilter;
+  readonly #refusalLogFilter: RepeatFilter;
   readonly #guard: InputGuard;
   readonly #security: PeerSecurity | undefined;
   /** Undefined if nodes do not authenticate with tokens. */
-  readonly #unproven: UnprovenPeers | undefined;
+  readonly #unprovenPeers: UnprovenPeers | undefined;
   #handler: TransportHandler | undefined;
 
   constructor(options: PeersOptions) {
     this.#options = options;
-    this.#refusals = new RepeatFilter(options.clock);
+    this.#refusalLogFilter = new RepeatFilter(options.clock);
     const { clock, logger, members, security } = options;
     this.#guard = options.guard ?? new InputGuard(logger, clock);
     const unproven =
@@ -117,9 +123,10 @@ export class Peers implements Transport, FrameSender {
         clock,
         logger,
       });
-    this.#unproven = unproven;
+    this.#unprovenPeers = unproven;
     this.#security = unproven ? { ...security, refusalOf: (name) => unproven.checkPeer(name) } : security;
     this.#busyLinks = new BusyLinks({
+      // Busy links exist only between nodes that have authenticated with a Serf key.
       keys: () => security!.keys!()!,
       onMessages: (from, messages) => {
         for (const { connection } of this.#links.get(from) ?? []) connection.noteAlive();
@@ -127,6 +134,7 @@ export class Peers implements Transport, FrameSender {
       },
       clock,
     });
+    // Each `#keepBusyLink` loop listens to this signal, so disable Node.js's listener leak warning.
     setMaxListeners(0, this.#stopping.signal);
     this.#dials = new Dials({
       ...options,
@@ -156,11 +164,12 @@ export class Peers implements Transport, FrameSender {
   }
 
   send(to: NodeId, messages: readonly Message[]): void {
-    const link = this.#findOrDial(to);
-    if (link) link.send(messages);
+    const connection = this.#findOrDial(to);
+    if (connection) connection.send(messages);
     else this.#handler?.onUnreachable(to);
   }
 
+  /** Sends a busy announcement. It also goes over the busy link, because TLS stalls while the event loop is blocked. */
   sendAtOnce(message: Message): void {
     this.#findOrDial(message.to)?.sendAtOnce(message);
     this.#busyLinks.send(message);
@@ -175,14 +184,14 @@ export class Peers implements Transport, FrameSender {
   }
 
   sendFrame(to: NodeId, kind: number, payload: Uint8Array): 'sent' | 'busy' | 'no-link' {
-    const link = this.#findOrDial(to);
-    return link ? sendOn(link, kind, payload) : 'no-link';
+    const connection = this.#findOrDial(to);
+    return connection ? sendOn(connection, kind, payload) : 'no-link';
   }
 
   /** Like `sendFrame`, but uses the oldest connection, so that frames stay in order when a new connection opens. */
   sendInOrder(to: NodeId, kind: number, payload: Uint8Array): 'sent' | 'busy' | 'no-link' {
-    const link = this.#links.get(to)?.find(isOpen)?.connection ?? this.#findOrDial(to);
-    return link ? sendOn(link, kind, payload) : 'no-link';
+    const connection = this.#links.get(to)?.find(isOpen)?.connection ?? this.#findOrDial(to);
+    return connection ? sendOn(connection, kind, payload) : 'no-link';
   }
 
   /**
@@ -191,9 +200,11 @@ export class Peers implements Transport, FrameSender {
    */
   ensureConnected(id: NodeId, name: string, rpcAddr?: string): boolean {
     const openLinks = (this.#links.get(id) ?? []).filter(isOpen);
-    const matchingLinks = openLinks.filter((link) => (link.name ?? name) === name);
+    const matchingLinks = openLinks.filter((link) => link.name === undefined || link.name === name);
     const endpoint = rpcAddr === undefined ? undefined : endpointOf(parseAddress(rpcAddr));
-    if (matchingLinks.some((link) => rpcAddr === undefined || (endpoint !== undefined && link.endpoint === endpoint))) {
+    const hasRequiredAddress = (link: Link): boolean =>
+      rpcAddr === undefined || (endpoint !== undefined && link.endpoint === endpoint);
+    if (matchingLinks.some(hasRequiredAddress)) {
       if (openLinks.every((link) => link.isRelayed)) this.#dials.dialDirect(id);
       return true;
     }
@@ -204,17 +215,17 @@ export class Peers implements Transport, FrameSender {
   }
 
   /**
-   * Takes over a socket that starts with the peer preface. `isRelayed` is true if an I/O thread accepted it. `onProven`
-   * is called once the handshake has succeeded.
+   * Takes over a socket that starts with the peer preface. `isRelayed` is true if an I/O thread accepted it.
+   * `onAccepted` is called once the handshake has succeeded.
    */
-  accept(socket: Socket, onProven: () => void = () => {}, isRelayed = false): void {
+  accept(socket: Socket, onAccepted: () => void = () => {}, isRelayed = false): void {
     acceptPeer(socket, this.#options.identity(), this.#security).then(
       ({ socket: peerSocket, hello, refusal, isProven, nonces }) => {
         if (refusal !== undefined) {
-          this.#logRefused(socket, `${hello.name.slice(0, 64)}: ${refusal}`);
+          this.#logRefused(socket, `${hello.name.slice(0, maxLoggedNameLength)}: ${refusal}`);
           return;
         }
-        onProven();
+        onAccepted();
         if (hello.protocolMin !== busyProtocol)
           this.#addLink(hello.from, peerSocket, { ...hello, isProven, isRelayed });
         else if (nonces && !this.#stopping.signal.aborted)
@@ -232,7 +243,7 @@ export class Peers implements Transport, FrameSender {
     this.#stopping.abort();
     this.#busyLinks.close();
     this.#dials.stop();
-    this.#unproven?.stop();
+    this.#unprovenPeers?.stop();
     for (const { connection } of [...this.#links.values()].flat()) connection.close();
   }
 
@@ -249,18 +260,19 @@ export class Peers implements Transport, FrameSender {
   }
 
   #logRefused({ remoteAddress }: Socket, fault: string): void {
-    if (this.#refusals.tryRecord(`${remoteAddress} ${fault}`))
+    if (this.#refusalLogFilter.tryRecord(`${remoteAddress} ${fault}`))
       this.#options.logger.warn({ from: remoteAddress, fault }, 'rejected a peer');
   }
 
   /** Returns the newest open connection, preferring a direct connection. If there is none, starts dialing the peer. */
   #findOrDial(id: NodeId): PeerConnection | undefined {
     const links = this.#links.get(id);
-    const link = links?.findLast((link) => isOpen(link) && !link.isRelayed) ?? links?.findLast(isOpen);
+    const link = links?.findLast((candidate) => isOpen(candidate) && !candidate.isRelayed) ?? links?.findLast(isOpen);
     if (!link) this.#dials.dial(id);
     return link?.connection;
   }
 
+  /** Starts exchanging frames on a socket after its handshake. Closes the socket if the transport is not running. */
   #addLink(id: NodeId, socket: Socket, peerInfo: PeerInfo, endpoint?: string): void {
     const handler = this.#handler;
     if (!handler || this.#stopping.signal.aborted) {
@@ -268,18 +280,18 @@ export class Peers implements Transport, FrameSender {
       return;
     }
     shareReadBuffer(socket);
-    const link: PeerConnection = new PeerConnection(
+    const connection: PeerConnection = new PeerConnection(
       socket,
       {
         onMessages: (messages) => handler.onMessages(id, messages),
         onSnapshotPiece: (piece) => handler.onSnapshotPiece(id, piece),
         onSnapshotAck: (ack) => handler.onSnapshotAck(id, ack),
         onApplicationFrame: (kind, payload) => {
-          const reply: Reply = (replyKind, bytes) => sendOn(link, replyKind, bytes) === 'sent';
+          const reply: Reply = (replyKind, bytes) => sendOn(connection, replyKind, bytes) === 'sent';
           this.#guard.run(
             'peer frame',
             () => this.#options.onFrame(id, kind, payload, reply),
-            (error) => link.destroy(error),
+            (error) => connection.destroy(error),
           );
         },
         onProgress: () => {
@@ -287,30 +299,34 @@ export class Peers implements Transport, FrameSender {
           this.#options.onTransfer?.(id);
         },
         onDropped: () => handler.onUnreachable(id),
-        onClose: (error) => this.#guard.run('peer frame', () => this.#onLinkClosed(id, link, error)),
+        onClose: (error) => this.#guard.run('peer frame', () => this.#onLinkClosed(id, connection, error)),
       },
-      { clock: this.#options.clock, maxOutboundBytes: 64 * 1_048_576, ...this.#options.connection },
+      { clock: this.#options.clock, maxOutboundBytes, ...this.#options.connection },
     );
-    // Reinsert the entry, so that the map stays ordered by age.
-    this.#lastHandshakes.delete(id);
-    this.#lastHandshakes.set(id, peerInfo);
-    if (this.#lastHandshakes.size > maxRememberedHandshakes)
-      this.#lastHandshakes.delete(this.#lastHandshakes.keys().next().value!);
-    const links = [...(this.#links.get(id) ?? []), { ...peerInfo, connection: link, endpoint }];
+    this.#rememberHandshake(id, peerInfo);
+    const links = [...(this.#links.get(id) ?? []), { ...peerInfo, connection, endpoint }];
     this.#links.set(id, links);
     if (links.length > maxLinks)
       links[0]!.connection.destroy(new Error(`the peer has more than ${maxLinks} connections`));
     const notifyLinkUp = (): void => {
       handler.onConnect(id);
       this.#options.onLinkUp?.(id, peerInfo.time);
-      if (peerInfo.isProven) this.#unproven?.poll();
+      if (peerInfo.isProven) this.#unprovenPeers?.poll();
     };
-    this.#guard.run('peer frame', notifyLinkUp, (error) => link.destroy(error));
+    this.#guard.run('peer frame', notifyLinkUp, (error) => connection.destroy(error));
   }
 
-  #onLinkClosed(id: NodeId, link: PeerConnection, error: Error | undefined): void {
+  #rememberHandshake(id: NodeId, peerInfo: PeerInfo): void {
+    // Reinsert the entry, so that the map stays ordered by age.
+    this.#lastHandshakes.delete(id);
+    this.#lastHandshakes.set(id, peerInfo);
+    if (this.#lastHandshakes.size > maxRememberedHandshakes)
+      this.#lastHandshakes.delete(this.#lastHandshakes.keys().next().value!);
+  }
+
+  #onLinkClosed(id: NodeId, connection: PeerConnection, error: Error | undefined): void {
     const links = this.#links.get(id);
-    const at = links?.findIndex(({ connection }) => connection === link) ?? -1;
+    const at = links?.findIndex((link) => link.connection === connection) ?? -1;
     if (!links || at === -1) return;
     links.splice(at, 1);
     if (links.length === 0) {
@@ -333,9 +349,9 @@ function endpointOf(address: Address | undefined): string | undefined {
   return address && formatAddress(address.host, address.port);
 }
 
-function sendOn(link: PeerConnection, kind: number, payload: Uint8Array): 'sent' | 'busy' | 'no-link' {
+function sendOn(connection: PeerConnection, kind: number, payload: Uint8Array): 'sent' | 'busy' | 'no-link' {
   try {
-    link.sendApplicationFrame(kind, payload);
+    connection.sendApplicationFrame(kind, payload);
     return 'sent';
   } catch (error) {
     if (error instanceof RaftError && error.code === 'stopped') return 'no-link';

@@ -7,7 +7,7 @@ import { ForwardFrame } from './forwarder.js';
 /** How long messages wait for a connection, in milliseconds, and how many bytes may wait for each node. */
 const maxWaitMs = 5_000;
 const maxWaitingBytes = 4_194_304;
-/** Maximum frame size. A larger message gets its own frame. */
+/** Queued messages are sent immediately once they reach this size. */
 const maxFrameBytes = 1_048_576;
 /** The estimated size of a message's framing. */
 const messageOverheadBytes = 16;
@@ -32,14 +32,14 @@ type SendReply = (kind: number, payload: Uint8Array) => boolean;
 
 interface PendingQuery {
   /** The number of responses that have not arrived yet. */
-  missing: number;
-  readonly answers: (readonly Uint8Array[])[];
+  pendingCount: number;
+  readonly responses: (readonly Uint8Array[])[];
   readonly done: () => void;
 }
 
 interface QueuedFrame {
   readonly frame: Uint8Array;
-  readonly untilMs: number;
+  readonly expiresAtMs: number;
 }
 
 /**
@@ -48,8 +48,10 @@ interface QueuedFrame {
  */
 export class Relay {
   readonly #peers: RelayPeers;
+  /** Frames that are waiting for a connection to open. */
   readonly #framesByPeer = new Map<number, QueuedFrame[]>();
   readonly #queries = new Map<number, PendingQuery>();
+  /** The messages to broadcast at the end of this event loop turn. */
   #queue: RelayMessage[] = [];
   #queuedBytes = 0;
   #lastQueryId = 0;
@@ -63,7 +65,7 @@ export class Relay {
     send: (to, message) => this.#sendFrame(to, encodeRelayMessages([message])) === 'sent',
     query: async (to, parts) => {
       const [response] = await this.#runQuery(parts, singleTimeoutMs, (frame) => {
-        this.#sendOrWait(to, frame);
+        this.#sendOrQueue(to, frame);
         return 1;
       });
       return response;
@@ -71,6 +73,7 @@ export class Relay {
     onChange: () => {},
   };
 
+  /** The ordered pub/sub stream. The relay only makes it available to the Redis server. */
   readonly stream: RespStream | undefined;
 
   constructor(peers: RelayPeers, stream?: RespStream) {
@@ -78,6 +81,7 @@ export class Relay {
     this.#peers = peers;
   }
 
+  /** Queues a message for all other nodes. */
   send(message: RelayMessage): void {
     if (this.#queue.length === 0) setImmediate(() => this.#flush());
     this.#queue.push(message);
@@ -89,38 +93,38 @@ export class Relay {
   queryAll(parts: readonly Uint8Array[]): Promise<readonly (readonly Uint8Array[])[]> {
     this.#flush();
     const others = this.#peers.others();
-    return this.#runQuery(
-      parts,
-      broadcastTimeoutMs,
-      (frame) => others.filter((to) => this.#sendFrame(to, frame) === 'sent').length,
-    );
+    return this.#runQuery(parts, broadcastTimeoutMs, (frame) => {
+      let sentCount = 0;
+      for (const to of others) if (this.#sendFrame(to, frame) === 'sent') sentCount++;
+      return sentCount;
+    });
   }
 
   /** Runs a query. `send` must transmit the frame and return the number of responses to wait for. */
   #runQuery(
     parts: readonly Uint8Array[],
-    maxMs: number,
+    timeoutMs: number,
     send: (frame: Uint8Array) => number,
   ): ReturnType<Relay['queryAll']> {
     const id = ++this.#lastQueryId;
     const frame = encodeRelayMessages([{ topic: RelayTopic.ask, parts: [encodeVarint(id), ...parts] }]);
     return new Promise((resolve) => {
-      const answers: (readonly Uint8Array[])[] = [];
-      const cancel = this.#peers.clock.after(maxMs, () => done());
+      const responses: (readonly Uint8Array[])[] = [];
+      const cancelTimeout = this.#peers.clock.after(timeoutMs, () => done());
       const done = (): void => {
-        cancel();
+        cancelTimeout();
         this.#queries.delete(id);
-        resolve(answers);
+        resolve(responses);
       };
-      const missing = send(frame);
-      if (missing === 0) done();
-      else this.#queries.set(id, { missing, answers, done });
+      const pendingCount = send(frame);
+      if (pendingCount === 0) done();
+      else this.#queries.set(id, { pendingCount, responses, done });
     });
   }
 
   /**
-   * Handles a frame from another node. Throws a `BytesError` if it cannot be decoded. A message that its receiver
-   * rejects is skipped.
+   * Handles a frame from another node. Throws a `BytesError` if it cannot be decoded. With a guard, a message
+   * whose handler throws is skipped.
    */
   receive(payload: Uint8Array, respond: SendReply, from?: number): void {
     const { guard } = this.#peers;
@@ -131,6 +135,7 @@ export class Relay {
   }
 
   #receiveOne(message: RelayMessage, respond: SendReply, from: number | undefined): void {
+    // The first part of a query or a response is the query's ID.
     const [id, ...parts] = message.parts;
     if (message.topic === RelayTopic.ask && id) {
       const reply = { topic: RelayTopic.answer, parts: [id, ...this.onQuery(parts, from)] };
@@ -147,15 +152,15 @@ export class Relay {
     if (!queuedFrames) return;
     this.#framesByPeer.delete(id);
     const nowMs = this.#peers.clock.monotonicMs();
-    for (const { frame, untilMs } of queuedFrames) if (untilMs > nowMs) this.#sendFrame(id, frame);
+    for (const { frame, expiresAtMs } of queuedFrames) if (expiresAtMs > nowMs) this.#sendFrame(id, frame);
   }
 
   #onResponse(id: number, parts: readonly Uint8Array[]): void {
     const query = this.#queries.get(id);
     if (!query) return;
     // Copy the parts, because the frame's buffer is reused.
-    query.answers.push(parts.map((part) => new Uint8Array(part)));
-    if (--query.missing === 0) query.done();
+    query.responses.push(parts.map((part) => new Uint8Array(part)));
+    if (--query.pendingCount === 0) query.done();
   }
 
   #flush(): void {
@@ -167,11 +172,11 @@ export class Relay {
     for (const id of this.#framesByPeer.keys()) if (!others.includes(id)) this.#framesByPeer.delete(id);
     if (others.length === 0) return;
     const frame = encodeRelayMessages(messages);
-    for (const id of others) this.#sendOrWait(id, frame);
+    for (const id of others) this.#sendOrQueue(id, frame);
   }
 
   /** Sends a frame, or queues it if the node is disconnected or earlier frames are still queued. */
-  #sendOrWait(id: number, frame: Uint8Array): void {
+  #sendOrQueue(id: number, frame: Uint8Array): void {
     if (this.#framesByPeer.has(id) || this.#sendFrame(id, frame) === 'no-link') this.#queueUntilConnected(id, frame);
   }
 
@@ -181,9 +186,9 @@ export class Relay {
 
   #queueUntilConnected(id: number, frame: Uint8Array): void {
     const nowMs = this.#peers.clock.monotonicMs();
-    const queuedFrames = (this.#framesByPeer.get(id) ?? []).filter(({ untilMs }) => untilMs > nowMs);
+    const queuedFrames = (this.#framesByPeer.get(id) ?? []).filter(({ expiresAtMs }) => expiresAtMs > nowMs);
     const bytes = queuedFrames.reduce((sum, queued) => sum + queued.frame.length, frame.length);
-    if (bytes <= maxWaitingBytes) queuedFrames.push({ frame, untilMs: nowMs + maxWaitMs });
+    if (bytes <= maxWaitingBytes) queuedFrames.push({ frame, expiresAtMs: nowMs + maxWaitMs });
     this.#framesByPeer.set(id, queuedFrames);
     // Send an empty frame to trigger another dial, in case the previous attempt failed.
     if (queuedFrames.length > 1) this.#peers.sendInOrder(id, ForwardFrame.relay, encodeRelayMessages([]));

@@ -49,16 +49,17 @@ export class TimeProbe {
 
   /** Returns the response to a probe. Throws a `BytesError` if the request is malformed. */
   handleRequest(request: Uint8Array): Uint8Array {
-    return new ByteWriter(16).varint(new ByteReader(request).varint()).varint(this.#context.time.knownMs()).finish();
+    const probeNumber = new ByteReader(request).varint();
+    return new ByteWriter(16).varint(probeNumber).varint(this.#context.time.knownMs()).finish();
   }
 
   /** Corrects log time from the leader's response. Throws a `BytesError` if the response is malformed. */
   receive(from: number, response: Uint8Array): void {
     const { log, time, clock } = this.#context;
     const reader = new ByteReader(response);
-    const number = reader.varint();
+    const probeNumber = reader.varint();
     const logMs = reader.varint();
-    if (number === this.#lastProbeNumber && from === log.leader() && logMs > 0)
+    if (probeNumber === this.#lastProbeNumber && from === log.leader() && logMs > 0)
       time.correct(logMs, clock.monotonicMs() - this.#sentAtMs);
   }
 }

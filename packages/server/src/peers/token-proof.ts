@@ -22,7 +22,7 @@ export interface Exchange {
 type Read = (socket: Socket) => Promise<Uint8Array>;
 
 /**
- * Runs the dialing side of the exchange. Returns whether the peer authenticated, or rejects if it rejects this node.
+ * Runs the dialing side of the exchange. Returns whether the peer authenticated, and throws if it rejects this node.
  */
 export async function proveToken(socket: Socket, keys: PeerKeys, exchange: Exchange, read: Read): Promise<boolean> {
   const { dialNonce, answerNonce, transcript } = exchange;

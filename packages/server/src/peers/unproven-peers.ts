@@ -24,26 +24,26 @@ const pollIntervalMs = 30_000;
  */
 export class UnprovenPeers {
   readonly #options: UnprovenPeersOptions;
-  readonly #repeats: RepeatFilter;
+  readonly #warningFilter: RepeatFilter;
   readonly #stopPolling: () => void;
-  #isRequired = false;
+  #isProofRequired = false;
 
   constructor(options: UnprovenPeersOptions) {
     this.#options = options;
-    this.#repeats = new RepeatFilter(options.clock);
+    this.#warningFilter = new RepeatFilter(options.clock);
     this.#stopPolling = options.clock.every(pollIntervalMs, () => this.poll());
   }
 
   /** Returns whether proofs are required, after adopting that requirement from the other members. */
   checkRequired(): boolean {
-    if (!this.#isRequired && this.#options.isRequiredElsewhere()) this.#require();
-    return this.#isRequired;
+    if (!this.#isProofRequired && this.#options.isRequiredElsewhere()) this.#requireProofs();
+    return this.#isProofRequired;
   }
 
   /** Starts requiring proofs if all members have authenticated. Call this whenever a peer authenticates. */
   poll(): void {
     const { otherMembers, hasProved } = this.#options;
-    if (!this.checkRequired() && otherMembers()?.every(hasProved)) this.#require();
+    if (!this.checkRequired() && otherMembers()?.every(hasProved)) this.#requireProofs();
   }
 
   /**
@@ -54,7 +54,7 @@ export class UnprovenPeers {
     const remedy = `give ${name ?? 'it'} the same --auth-token-file as the other nodes, including a write token, or start all nodes with --encrypt`;
     if (this.checkRequired() || name === undefined)
       return `peer authentication failed, because the nodes have no write token in common; ${remedy}`;
-    if (this.#repeats.tryRecord(name))
+    if (this.#warningFilter.tryRecord(name))
       this.#options.logger.warn(
         { peer: name },
         `accepted ${name} without authentication; until all nodes have tokens, other programs can impersonate a node; ${remedy}`,
@@ -66,8 +66,8 @@ export class UnprovenPeers {
     this.#stopPolling();
   }
 
-  #require(): void {
-    this.#isRequired = true;
+  #requireProofs(): void {
+    this.#isProofRequired = true;
     this.#stopPolling();
     this.#options.logger.info({}, "all peers must now authenticate with one of this cluster's tokens");
     this.#options.onRequired();

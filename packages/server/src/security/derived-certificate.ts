@@ -64,6 +64,7 @@ export function deriveRoot(
   // Key usage bit 5, followed by two unused bits (RFC 5280, 4.2.1.3).
   const keyCertSign = der.bitString(Buffer.of(0x04), 2);
   const extensions = [
+    // A CA with a path length of 0, which can sign only leaves.
     criticalExtension(oid.basicConstraints, der.sequence(der.booleanTrue, der.integer(0))),
     criticalExtension(oid.keyUsage, keyCertSign),
   ];
@@ -111,8 +112,10 @@ export function deriveCertificate(
 
 /** Derives a P-256 key pair and a subject name. Different labels yield unrelated keys. */
 function deriveIdentity(secret: Uint8Array | string, label: string): Identity {
-  // The 64 extra bits make the modulo bias negligible. (FIPS 186-5, A.2.1)
-  const bits = BigInt(`0x${Buffer.from(hkdfSync('sha256', secret, 'dcache tls 1', label, 40)).toString('hex')}`);
+  // 40 bytes are 64 bits more than the key needs, which makes the modulo bias negligible. (FIPS 186-5, A.2.1)
+  const seed = Buffer.from(hkdfSync('sha256', secret, 'dcache tls 1', label, 40));
+  const bits = BigInt(`0x${seed.toString('hex')}`);
+  // The private key is a 32-byte number from 1 to `curveOrder - 1`.
   const scalar = Buffer.from(((bits % (curveOrder - 1n)) + 1n).toString(16).padStart(64, '0'), 'hex');
   const curve = createECDH('prime256v1');
   curve.setPrivateKey(scalar);
@@ -120,6 +123,7 @@ function deriveIdentity(secret: Uint8Array | string, label: string): Identity {
   // ECPrivateKey (RFC 5915) inside PKCS #8 (RFC 5958).
   const ecKey = der.sequence(der.integer(1), der.octetString(scalar), der.constructed(1, der.bitString(publicKey)));
   const privateKeyPem = pem('PRIVATE KEY', der.sequence(der.integer(0), keyAlgorithm(), der.octetString(ecKey)));
+  // The leftmost 160 bits of the public key's hash (RFC 7093, section 2).
   const keyId = createHash('sha256').update(publicKey).digest().subarray(0, 20);
   // Two roots are trusted during a rotation, and verifiers look them up by subject.
   const commonName = der.utf8String(`${label} ${keyId.toString('hex', 0, 8)}`);
@@ -136,10 +140,11 @@ function issue(holder: Identity, issuer: Identity, extensions: readonly Buffer[]
     extension(oid.authorityKeyIdentifier, der.sequence(der.primitive(0, issuer.keyId))),
   );
   const version3 = der.constructed(0, der.integer(2));
+  // The leading 1 keeps the number positive, and the hash distinguishes certificates with different names.
   const serialNumber = der.integer(1, ...createHash('sha256').update(allExtensions).digest().subarray(0, 15));
   // Always valid, so that a wrong clock cannot split the cluster. The end means "no expiration" (RFC 5280, 4.1.2.5).
   const validity = der.sequence(der.utcTime('700101000000Z'), der.generalizedTime('99991231235959Z'));
-  const signed = der.sequence(
+  const toBeSigned = der.sequence(
     version3,
     serialNumber,
     algorithm,
@@ -149,8 +154,8 @@ function issue(holder: Identity, issuer: Identity, extensions: readonly Buffer[]
     der.sequence(keyAlgorithm(), der.bitString(holder.publicKey)),
     der.constructed(3, allExtensions),
   );
-  const signature = sign('sha256', signed, createPrivateKey(issuer.privateKeyPem));
-  return pem('CERTIFICATE', der.sequence(signed, algorithm, der.bitString(signature)));
+  const signature = sign('sha256', toBeSigned, createPrivateKey(issuer.privateKeyPem));
+  return pem('CERTIFICATE', der.sequence(toBeSigned, algorithm, der.bitString(signature)));
 }
 
 function keyAlgorithm(): Buffer {

@@ -15,7 +15,10 @@ export type InputSource = 'client' | 'peer frame' | 'peer message' | 'gossip eve
 export class InputGuard {
   readonly #logger: Logger;
   readonly #repeats: RepeatFilter;
-  /** All sockets share this function. V8 could not inline a per-socket closure, so every event would cost more. */
+  /**
+   * The guarded replacement for `socket.emit`. All sockets share it, because V8 could not inline one closure per
+   * socket.
+   */
   readonly #emit: Socket['emit'];
 
   constructor(logger: Logger, clock: Clock) {
@@ -44,6 +47,7 @@ export class InputGuard {
     }
   }
 
+  /** Logs an error, unless the same error was logged recently. */
   report(source: InputSource, error: Error): void {
     if (this.#repeats.tryRecord(`${source} ${error.message}`))
       this.#logger.error({ source, err: error }, `a handler failed: ${error.message}`);

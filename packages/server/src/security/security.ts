@@ -84,7 +84,8 @@ export class Security {
   }
 
   /**
-   * Returns the files' current contents. A missing file does not count as a change, because it may be mid-replacement.
+   * Returns the files' joined contents, for change detection. If a file is unreadable, returns the previous contents,
+   * because the file may be in the middle of being replaced.
    */
   #readFiles(): string {
     const files = [...(this.tls?.files ?? []), ...(this.tokens?.files ?? [])];
@@ -96,6 +97,7 @@ export class Security {
   }
 }
 
+/** Loads the Serf keys, if there are any. An existing keyring file takes precedence over `--encrypt`. */
 function loadKeyring(options: ResolvedOptions): Keyring | undefined {
   const { encrypt, otherKeys = [], keyringFile } = options;
   const fileKeys = keyringFile === undefined ? undefined : readKeyring(keyringFile);

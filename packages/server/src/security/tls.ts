@@ -83,11 +83,11 @@ export class Tls {
    * Creates the TLS server. Pass sockets to `accept` after pushing back any bytes that were already read. `onSecure`
    * receives each connection, paused, after its handshake. A failed handshake closes the connection.
    *
-   * If `http` is set, ALPN prefers HTTP/1.1, because many tools offer both versions whereas gRPC clients offer only
-   * HTTP/2.
+   * If `servesHttp` is set, ALPN prefers HTTP/1.1, because many tools offer both versions whereas gRPC clients offer
+   * only HTTP/2.
    */
   serve(
-    http: boolean,
+    servesHttp: boolean,
     onSecure: (socket: TLSSocket) => void,
     onFailure: (error: Error) => void,
   ): { readonly accept: (socket: Socket) => void } {
@@ -95,7 +95,7 @@ export class Tls {
       ...this.#contexts.server,
       handshakeTimeout: handshakeTimeoutMs,
       ALPNCallback: ({ protocols }) => {
-        if (http && protocols.includes('http/1.1')) return 'http/1.1';
+        if (servesHttp && protocols.includes('http/1.1')) return 'http/1.1';
         return protocols.includes('h2') ? 'h2' : undefined;
       },
       // A peer's certificate is requested here but verified after its hello. A client's is verified during the
@@ -115,13 +115,13 @@ export class Tls {
    * address.
    */
   dial(address: Address, name: string | undefined): TLSSocket {
-    const provesName = this.#contexts.peerRoots.size > 0;
+    const { provesNames } = this;
     return connect({
       host: address.host,
       port: address.port,
       secureContext: this.#contexts.dial,
       checkServerIdentity: (host, certificate) => {
-        if (!provesName) return checkServerIdentity(host, certificate);
+        if (!provesNames) return checkServerIdentity(host, certificate);
         if (name !== undefined && namesOf(certificate).has(name)) return undefined;
         return new Error(
           `the certificate at ${formatAddress(host, address.port)} is not for ${name ?? 'any known node'}`,
@@ -156,10 +156,11 @@ export function certificateOf(
   socket: Socket & { readonly peerCertificate?: PeerCertificate | undefined },
 ): PeerCertificate | undefined {
   if (!(socket instanceof TLSSocket)) return socket.peerCertificate;
+  // `true` requests the whole chain. The result is an empty object if the remote end sent no certificate.
   const certificate = socket.getPeerCertificate(true);
   return {
     isAuthorized: socket.authorized,
-    fingerprints: certificate.fingerprint256 ? chainOf(certificate) : [],
+    fingerprints: certificate.fingerprint256 ? chainFingerprints(certificate) : [],
     names: namesOf(certificate),
   };
 }
@@ -169,8 +170,8 @@ function loadContexts(files: TlsFiles, name: string, nowMs: number): TlsContexts
   const peerCa = readCertificates('peer-tls-ca-file', files.peerCa, nowMs);
   const clientCas = [serverCa, peerCa].filter((ca): ca is string => ca !== undefined);
   const outgoingCa = peerCa ?? serverCa;
-  const server = contextOptions('server', files.serverCert, files.serverKey, clientCas, nowMs);
-  const peer = contextOptions(
+  const server = loadContextOptions('server', files.serverCert, files.serverKey, clientCas, nowMs);
+  const peer = loadContextOptions(
     'peer',
     files.peerCert,
     files.peerKey,
@@ -184,7 +185,7 @@ function loadContexts(files: TlsFiles, name: string, nowMs: number): TlsContexts
   return {
     server,
     dial: createSecureContext(peer),
-    peerRoots: new Set(certificatesOf(peerCa ?? '').map((certificate) => certificate.fingerprint256)),
+    peerRoots: new Set(parseCertificates(peerCa ?? '').map((certificate) => certificate.fingerprint256)),
   };
 }
 
@@ -193,7 +194,7 @@ function checkOwnName(flag: string, file: string | undefined, { cert }: SecureCo
   if (file === undefined)
     throw new TypeError(`--peer-tls-ca-file needs --${flag} and its key, because peers require a certificate`);
   // The first certificate is the node's own. The others form the chain to the CA.
-  const names = namesOf(certificatesOf(String(cert))[0]!.toLegacyObject());
+  const names = namesOf(parseCertificates(String(cert))[0]!.toLegacyObject());
   if (names.has(name)) return;
   const actualNames = names.size === 0 ? 'no names' : `the names ${[...names].join(', ')}`;
   throw new TypeError(
@@ -202,7 +203,7 @@ function checkOwnName(flag: string, file: string | undefined, { cert }: SecureCo
 }
 
 /** Builds the options for a TLS context. Also creates a trial context, so that an invalid key is detected early. */
-function contextOptions(
+function loadContextOptions(
   side: 'server' | 'peer',
   certFile: string | undefined,
   keyFile: string | undefined,
@@ -236,7 +237,7 @@ function readCertificates(flag: string, file: string | undefined, nowMs: number)
   const text = readFlagFile(flag, file);
   let certificates: X509Certificate[];
   try {
-    certificates = certificatesOf(text);
+    certificates = parseCertificates(text);
   } catch (error) {
     throw new TypeError(
       `--${flag} ${file} is invalid: ${(error as Error).message}; use a complete certificate in PEM format`,
@@ -256,14 +257,15 @@ function readFlagFile(flag: string, file: string): string {
   return readTextFile(file, `--${flag} ${file}`);
 }
 
-function certificatesOf(pem: string): X509Certificate[] {
+function parseCertificates(pem: string): X509Certificate[] {
   const blocks = pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
   return blocks.map((block) => new X509Certificate(block));
 }
 
 /** Returns the fingerprints of the remote end's verified certificate chain. */
-function chainOf(certificate: DetailedPeerCertificate): readonly string[] {
+function chainFingerprints(certificate: DetailedPeerCertificate): readonly string[] {
   const seen = new Set<string>();
+  // A root is its own issuer, so stop at the first repeat.
   for (let at = certificate; at && !seen.has(at.fingerprint256); at = at.issuerCertificate) seen.add(at.fingerprint256);
   return [...seen];
 }
@@ -273,6 +275,6 @@ function namesOf(certificate: Pick<DetailedPeerCertificate, 'subject' | 'subject
   const names = new Set<string>();
   for (const name of [certificate.subject?.CN].flat()) if (name) names.add(name);
   for (const part of (certificate.subjectaltname ?? '').split(', '))
-    if (part.startsWith('DNS:')) names.add(part.slice(4));
+    if (part.startsWith('DNS:')) names.add(part.slice('DNS:'.length));
   return names;
 }

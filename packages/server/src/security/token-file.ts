@@ -34,6 +34,7 @@ export function readTokenFile(file: string): readonly TokenLine[] {
     const token = words.at(-1)!;
     const fault = findLineError(words, token);
     if (fault !== undefined) throw new TypeError(`${flag} line ${number} ${fault}`);
+    // A valid line with two words is `read TOKEN`.
     const access = words.length === 2 ? 'read' : 'write';
     const earlier = seenTokens.get(token);
     if (earlier && earlier.access !== access)
@@ -61,7 +62,6 @@ function findLineError(words: readonly string[], token: string): string | undefi
     return `is not a valid token; each line must be TOKEN or read TOKEN, where TOKEN has at least ${minTokenLength} characters and no spaces`;
   const looksReadOnly = words.length === 1 && readOnlyPrefix.test(token);
   const mistake = tokenMistake(token) ?? (looksReadOnly ? 'looks read-only, but would grant write access' : undefined);
-  return (
-    mistake && `${mistake}; each line must be TOKEN for write access, or read TOKEN (with a space) for read-only access`
-  );
+  if (mistake === undefined) return undefined;
+  return `${mistake}; each line must be TOKEN for write access, or read TOKEN (with a space) for read-only access`;
 }

@@ -32,30 +32,31 @@ export class Tokens {
   constructor(source: string | readonly string[], metricsToken?: string) {
     this.#source = source;
     this.#metricsToken = metricsToken;
-    this.#index = this.#read();
+    this.#index = this.#loadIndex();
   }
 
   get files(): readonly string[] {
     return typeof this.#source === 'string' ? [this.#source] : [];
   }
 
-  #read(): TokenIndex {
+  #loadIndex(): TokenIndex {
     const source = this.#source;
     const lines: readonly TokenLine[] =
       typeof source === 'string' ? readTokenFile(source) : source.map((token) => ({ token, access: 'write' }));
-    const token = this.#metricsToken;
-    if (token === undefined) return buildIndex(lines);
-    if (typeof token !== 'string' || !/^[!-~]{16,}$/.test(token) || lines.some((line) => line.token === token))
+    const metricsToken = this.#metricsToken;
+    if (metricsToken === undefined) return buildIndex(lines);
+    const isWellFormed = typeof metricsToken === 'string' && /^[!-~]{16,}$/.test(metricsToken);
+    if (!isWellFormed || lines.some(({ token }) => token === metricsToken))
       throw new TypeError(
         `${settingName('metrics-token')} must have at least 16 visible ASCII characters, and must differ from all other secrets`,
       );
-    return buildIndex([...lines, { token, access: 'metrics' }]);
+    return buildIndex([...lines, { token: metricsToken, access: 'metrics' }]);
   }
 
   /**
    * The keys with which peers prove that they share a token. They are derived from the full-access tokens, because a
-   * peer can write too. Token files with up to seven differences still share a key. Empty if there is no full-access
-   * token.
+   * peer can write too. Only the first `maxPeerKeys` in sorted order are used, so that token files that differ by a few
+   * tokens still select a common key. Empty if there is no full-access token.
    */
   get peerKeys(): readonly Uint8Array[] {
     return this.#index.peerKeys;
@@ -66,7 +67,7 @@ export class Tokens {
    * throws like the constructor and keeps the old tokens.
    */
   reload(): void {
-    this.#index = this.#read();
+    this.#index = this.#loadIndex();
     for (const holder of [...this.#holders]) {
       if (allows(this.#index.accessByDigest.get(holder.digest), holder.access)) continue;
       this.#holders.delete(holder);
@@ -99,6 +100,7 @@ export class Tokens {
   }
 }
 
+/** Extracts the token from an `Authorization` header with the Bearer or Basic scheme. */
 function tokenOf(authorization: string | undefined): string | undefined {
   return /^Bearer +(\S+) *$/i.exec(authorization ?? '')?.[1] ?? basicPasswordOf(authorization);
 }
@@ -112,6 +114,7 @@ export function basicPasswordOf(authorization: string | undefined): string | und
   return encoded && /^[^:]*:(.+)$/s.exec(Buffer.from(encoded, 'base64').toString())?.[1];
 }
 
+/** Write access includes read access, which includes access to the metrics. */
 function allows(grantedAccess: Access | undefined, access: Access): boolean {
   return grantedAccess === 'write' || grantedAccess === access || (grantedAccess === 'read' && access === 'metrics');
 }

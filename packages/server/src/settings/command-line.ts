@@ -65,6 +65,7 @@ Example: start a three-node cluster on this machine:
  */
 export function normalizeArguments(args: readonly string[], flags: readonly Setting[] = settings): string[] {
   return args.map((arg) => {
+    // One dash followed by several letters, as in `-id`, is a long flag.
     const longForm = /^-[a-z][a-z-]/.test(arg) ? `-${arg}` : arg;
     const [flag = '', name = ''] = /^--([a-z-]+)/.exec(longForm) ?? [];
     const setting = flags.find((candidate) => synonymsOf(name).includes(candidate.name));
@@ -86,6 +87,19 @@ export function parseCommandLine(args: readonly string[], version: string): Comm
   addFlags(program, settings, ({ group }) => groups[group]);
   rejectRepeats(program, 'conf');
   parseArguments(program, normalizeArguments(args), [...subcommands, ...completionShells]);
+  checkPositionalArguments(program, args);
+  const [command, shell] = program.args;
+  const values = flagValues(program, settings);
+  return {
+    action: (command ?? 'run') as CommandLine['action'],
+    completion: command === 'completion' ? completionScript(shell!, completionSpec()) : '',
+    flags: { source: 'flag', values, placeOf: (name) => `--${name}` },
+    conf: program.getOptionValue('conf') as string | undefined,
+  };
+}
+
+/** Reports an unknown command or an unexpected argument through `program.error`, which throws. */
+function checkPositionalArguments(program: Command, args: readonly string[]): void {
   const [command, shell] = program.args;
   if (command === 'true' || command === 'false')
     program.error(
@@ -99,15 +113,8 @@ export function parseCommandLine(args: readonly string[], version: string): Comm
   }
   if (command === 'completion' && !completionShells.includes(shell ?? ''))
     program.error(`error: completion requires one of ${completionShells.join(', ')}`);
-  const excess = program.args[command === 'completion' ? 2 : 1];
-  if (excess !== undefined) program.error(`error: unexpected argument '${excess}'`);
-  const values = flagValues(program, settings);
-  return {
-    action: (command ?? 'run') as CommandLine['action'],
-    completion: command === 'completion' ? completionScript(shell!, completionSpec()) : '',
-    flags: { source: 'flag', values, placeOf: (name) => `--${name}` },
-    conf: program.getOptionValue('conf') as string | undefined,
-  };
+  const excessArgument = program.args[command === 'completion' ? 2 : 1];
+  if (excessArgument !== undefined) program.error(`error: unexpected argument '${excessArgument}'`);
 }
 
 /** Returns advice for an argument that was probably meant as the value of the preceding flag. */
@@ -115,7 +122,8 @@ function strayValueAdvice(args: readonly string[], word: string): string | undef
   const flag = args.slice(0, args.lastIndexOf(word)).findLast((arg) => arg.startsWith('--'));
   const setting = settings.find(({ name }) => flag?.split('=')[0] === `--${name}`);
   if (setting?.kind === 'list') return `separate the values of --${setting.name} with commas, or repeat the flag`;
-  if (setting?.kind !== 'boolean' || !/^(.*:)?\d+$/.test(word)) return undefined;
+  const isNumberOrAddress = /^(.*:)?\d+$/.test(word);
+  if (setting?.kind !== 'boolean' || !isNumberOrAddress) return undefined;
   if (setting.name === 'bootstrap') return 'use --bootstrap-expect to set the number of nodes';
   return `--${setting.name} takes no value; use --rpc-port to set the port for all protocols`;
 }
@@ -126,13 +134,10 @@ export function newProgram(name: string, afterHelp: string): Command {
     .helpOption('-h, --help', 'show this help')
     .addHelpText('after', afterHelp)
     .configureOutput({
-      outputError: (text, write) =>
-        write(
-          `${withoutSecrets(withFlagAdvice(text, program))
-            .trim()
-            .replace(/^error: /, 'dcache: ')
-            .replaceAll('\n', ' ')}\n`,
-        ),
+      outputError: (text, write) => {
+        const message = withoutSecrets(withFlagAdvice(text, program)).trim();
+        write(`${message.replace(/^error: /, 'dcache: ').replaceAll('\n', ' ')}\n`);
+      },
     })
     .allowExcessArguments(false)
     .exitOverride();
@@ -149,13 +154,16 @@ export function parseArguments(program: Command, args: readonly string[], comman
   program.parse(args, { from: 'user' });
 }
 
+/**
+ * Registers a flag for each setting, and a hidden `--no-` form for each boolean. `headingOf` names its help section.
+ */
 export function addFlags(program: Command, flags: readonly Setting[], headingOf: (flag: Setting) => string): void {
   for (const setting of flags) {
     const { name, kind, placeholder, description } = setting;
     const helpText = `${description} (default ${shownDefault(setting)})`;
     const flag = new Option(kind === 'boolean' ? `--${name}` : `--${name} <${placeholder}>`, helpText);
     flag.helpGroup(headingOf(setting));
-    if (kind === 'list') flag.argParser(collect);
+    if (kind === 'list') flag.argParser(appendValue);
     else rejectRepeats(program, name, kind === 'boolean');
     program.addOption(flag);
     if (kind === 'boolean') program.addOption(new Option(`--no-${name}`).hideHelp());
@@ -211,6 +219,6 @@ function rejectRepeats(program: Command, name: string, hasOpposite = false): voi
   if (hasOpposite) program.on(`option:no-${name}`, markSeen);
 }
 
-function collect(text: string, previousValues: readonly string[] | undefined): string[] {
+function appendValue(text: string, previousValues: readonly string[] | undefined): string[] {
   return [...(previousValues ?? []), text];
 }

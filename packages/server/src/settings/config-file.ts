@@ -11,6 +11,9 @@ import type { RawValue } from './values.js';
 /** The first marker value for `findNumberLiterals`, chosen to be far from realistic settings. */
 const firstMarker = 7_000_000_000_000;
 
+/** The length of `\uXXXX`. */
+const unicodeEscapeLength = 6;
+
 type Parser = (text: string, path: string) => unknown | Promise<unknown>;
 
 /**
@@ -104,7 +107,8 @@ export async function readConfigFile(path: string): Promise<FileValues> {
   }
 }
 
-async function parseValues(text: string, format: string, path: string): Promise<FileValues> {
+/** Parses a file into its top-level key-value pairs. */
+async function parseTopLevel(text: string, format: string, path: string): Promise<Record<string, unknown>> {
   let parsed: unknown;
   try {
     parsed = await parsers[format]!(text, path);
@@ -116,26 +120,45 @@ async function parseValues(text: string, format: string, path: string): Promise<
   if (parsed === null && format !== '.json') parsed = {};
   if (!isSection(parsed))
     throw new TypeError(`--conf ${path} contains no settings; it must have key-value pairs at its top level`);
+  return parsed;
+}
+
+/** Extracts the settings from a file's text. In a file shared with other programs, their keys are skipped. */
+async function parseValues(text: string, format: string, path: string): Promise<FileValues> {
+  const parsed = await parseTopLevel(text, format, path);
   const variables = format === '.env' ? (parsed as Record<string, string>) : {};
   const keys = Object.keys(parsed);
   const ignoredKeyWarnings = (advice: string): string[] =>
     keys
       .filter((key) => !hasPrefix(key) && settingOf(key))
       .map((key) => `--conf ${path} also has settings for other programs, so ${key} has no effect; ${advice}`);
-  const { quoted, warnings: composeWarnings = [] } = format === '.env' ? await readDotenv(text, path) : {};
+  const { quoted, warnings: dotenvWarnings = [] } = format === '.env' ? await readDotenv(text, path) : {};
   const file = { source: 'file', placeOf: () => path, variables, quoted } as const;
   if (format === '.env' && isSharedDotenv(keys)) {
     const { values, warnings } = readEnvironment(variables, `--conf ${path}`);
     const hints = keys.some(hasPrefix)
       ? ignoredKeyWarnings('prefix it with DCACHE_ if it is meant for dcache')
       : [`--conf ${path} has no dcache settings; check the names, and prefix them with DCACHE_`];
-    return { ...file, values, warnings: [...composeWarnings, ...warnings, ...hints] };
+    return { ...file, values, warnings: [...dotenvWarnings, ...warnings, ...hints] };
   }
   const section = sectionOf(parsed);
   const hasNumbers = Object.values(section ?? parsed).some(isNumber);
   const numberLiterals = hasNumbers ? await findNumberLiterals(text, format, path) : undefined;
+  return {
+    ...file,
+    values: toSettingValues(section ?? parsed, numberLiterals, path),
+    warnings: section ? ignoredKeyWarnings('move it into the dcache section') : dotenvWarnings,
+  };
+}
+
+/** Validates a section, and returns its values by setting name. `numberLiterals` comes from `findNumberLiterals`. */
+function toSettingValues(
+  section: Record<string, unknown>,
+  numberLiterals: ReadonlyMap<string, string | undefined> | undefined,
+  path: string,
+): Map<string, RawValue> {
   const values = new Map<string, RawValue>();
-  for (const [key, value] of Object.entries(section ?? parsed)) {
+  for (const [key, value] of Object.entries(section)) {
     const { name, kind, choices } = settingOf(key) ?? throwUnknownKey(key, path);
     // A list parses as null if all of its items are commented out.
     if (value === null && kind === 'list') continue;
@@ -143,15 +166,12 @@ async function parseValues(text: string, format: string, path: string): Promise<
     values.set(name, toRawValue(value, key, path));
     // An adjacent invisible character becomes part of the value, so allow it only in free text such as a name. In
     // `data-dir`, it would put the log outside the intended volume.
-    if ((kind !== 'text' || choices || name === 'data-dir') && [value].flat().some(hasInvisibleEdge))
+    const isFreeText = kind === 'text' && !choices && name !== 'data-dir';
+    if (!isFreeText && [value].flat().some(hasInvisibleEdge))
       throw new TypeError(`--conf ${path}: ${key} has an invisible character next to its value`);
     if (isNumber(value)) checkNumberLiteral(numberLiterals?.get(key), key, value, path);
   }
-  return {
-    ...file,
-    values,
-    warnings: section ? ignoredKeyWarnings('move it into the dcache section') : composeWarnings,
-  };
+  return values;
 }
 
 /** Returns the file's `dcache` section, if it has one. */
@@ -174,7 +194,8 @@ function hasPrefix(key: string): boolean {
 }
 
 /**
- * Whether a dotenv file is shared with other programs. If all its settings lack the prefix, an unknown name is a typo.
+ * Whether a dotenv file is shared with other programs. Such a file has unknown keys, and either uses the `DCACHE_`
+ * prefix or has no dcache settings at all. Next to settings without the prefix, an unknown key counts as a typo.
  */
 function isSharedDotenv(keys: readonly string[]): boolean {
   return keys.some((key) => !settingOf(key)) && (keys.some(hasPrefix) || !keys.some(settingOf));
@@ -242,11 +263,12 @@ function checkNumberLiteral(literal: string | undefined, key: string, value: num
 /** Rejects lines without `=`, which the INI parser would accept as keys. Other programs' sections are not checked. */
 function validateIni(text: string, parsed: Record<string, unknown>): Record<string, unknown> {
   const hasDcacheSection = Object.hasOwn(parsed, 'dcache');
-  let isInDcacheSection = !hasDcacheSection;
+  let isInCheckedSection = !hasDcacheSection;
+  // Blank out section headers and other programs' lines, which preserves the line numbers.
   const lines = text.split(/\r?\n/).map((line) => {
     const name = hasDcacheSection ? /^\[([^\]]*)\]\s*$/.exec(line)?.[1] : undefined;
-    if (name !== undefined) isInDcacheSection = name === 'dcache';
-    return isInDcacheSection && name === undefined ? line : '';
+    if (name !== undefined) isInCheckedSection = name === 'dcache';
+    return isInCheckedSection && name === undefined ? line : '';
   });
   // A valid line is empty, a comment, or `key=value`.
   checkLines(lines, /^\s*(?:[;#].*|([^\s=[\]][^=[\]]*)=.*)?$/, 'key=value or [dcache]');
@@ -262,7 +284,7 @@ async function readDotenv(text: string, path: string): Promise<Dotenv> {
 function validateDotenv({ variables: parsed, lines }: Dotenv): Record<string, string> {
   const hasForeignVariables = isSharedDotenv(Object.keys(parsed)) && Object.keys(parsed).some(hasPrefix);
   checkLines(
-    lines.map(({ text, hasPrefix }) => (hasForeignVariables && !hasPrefix ? '' : text)),
+    lines.map((line) => (hasForeignVariables && !line.hasPrefix ? '' : line.text)),
     // A valid line is empty, a comment, or `key=value` or `key: value` with an optional `export`.
     /^\s*(?:#.*|(?:export\s+)?([\w.-]+)\s*[=:].*)?$/,
     'key=value',
@@ -287,11 +309,12 @@ function checkLines(lines: readonly string[], linePattern: RegExp, form: string)
 }
 
 function parseProperties(text: string, library: typeof import('properties-file/parser')): Record<string, string> {
-  // The parser does not report the position. The alternative for other escapes skips backslashes in pairs.
+  // Find invalid `\u` escapes here, because the parser does not report their position. The pattern consumes every
+  // escape, so an escaped backslash before a `u` is not mistaken for one.
   for (const { 0: match, index } of withoutComments(text).matchAll(/\\(?:u[\da-fA-F]{4}|.)/gs))
     if (match === '\\u')
       throw Object.assign(
-        new SyntaxError(`${text.slice(index, index + 6).split(/\s/, 1)[0]} is not a valid escape`),
+        new SyntaxError(`${text.slice(index, index + unicodeEscapeLength).split(/\s/, 1)[0]} is not a valid escape`),
         lineAndColumnAt(text, index),
       );
   const properties = new library.Properties(text);

@@ -32,8 +32,8 @@ export async function loadConfiguration(
 ): Promise<Configuration> {
   const { action, completion, flags, conf = environment['DCACHE_CONF'] } = parseCommandLine(args, version);
   if (action === 'completion') return { action, completion, effective: [], warnings: [] };
-  const { warnings, ...variables } = readEnvironment(environment);
-  const sources: SourceValues[] = [flags, variables];
+  const { warnings, ...environmentValues } = readEnvironment(environment);
+  const sources: SourceValues[] = [flags, environmentValues];
   const file = conf === undefined ? undefined : await readConfigFile(conf);
   if (file) sources.push(file);
   const { effective, warnings: placeholderWarnings } = expandPlaceholders(resolveSettings(sources), {
@@ -46,10 +46,10 @@ export async function loadConfiguration(
     ...(file?.warnings ?? []),
     ...placeholderWarnings,
     ...unitWarnings(effective),
-    emptyKeyWarning(effective) ?? [],
-    unusedDataDirWarning(effective) ?? [],
-    unusedTokenWarning(effective, { ...file?.variables, ...environment }) ?? [],
-  ].flat();
+    emptyKeyWarning(effective),
+    unusedDataDirWarning(effective),
+    unusedTokenWarning(effective, { ...file?.variables, ...environment }),
+  ].filter((warning) => warning !== undefined);
   return { action, completion, effective: withDefaultProtocols(withStoredName(effective)), warnings: allWarnings };
 }
 
@@ -61,9 +61,12 @@ function unusedTokenWarning(effective: readonly EffectiveSetting[], variables: N
 
 /** Warns about an empty backup key, which a template produces when its secret is missing. */
 function emptyKeyWarning(effective: readonly EffectiveSetting[]): string | undefined {
-  const [backup, key] = ['backup', 'backup-key'].map((name) => effective.find(({ setting }) => setting.name === name));
-  if (!backup?.written || !key || key.source === 'default' || /[^\s,]/.test(String(key.written ?? '')))
-    return undefined;
+  const backup = effective.find(({ setting }) => setting.name === 'backup');
+  const key = effective.find(({ setting }) => setting.name === 'backup-key');
+  if (!backup?.written || !key || key.source === 'default') return undefined;
+  // The setting is a list, so a value with only commas and spaces is empty too.
+  const hasKey = /[^\s,]/.test(String(key.written ?? ''));
+  if (hasKey) return undefined;
   return `--backup-key (${key.place}) is empty, so the backup is not encrypted; set a key, or remove the setting`;
 }
 

@@ -22,6 +22,7 @@ export interface Dotenv {
   readonly warnings: readonly string[];
 }
 
+/** Whether a name or line begins with `DCACHE_`, ignoring `export` and stray punctuation. False for a comment. */
 const hasPrefix = (text: string): boolean => /^[^\w#]*(?:export\s+)?DCACHE_/i.test(text);
 
 /** The beginning of an assignment, up to its value. */
@@ -53,6 +54,7 @@ interface Statement {
  */
 export function parseDotenv(content: string, file: string, isSetting: (name: string) => boolean = hasPrefix): Dotenv {
   const statements = parseStatements(content.replace(/\r\n?/g, '\n'));
+  // Hide headings from the library by replacing them with comments.
   const variables = dotenv.parse(statements.flatMap(({ texts, isHeading }) => (isHeading ? '#' : texts)).join('\n'));
   const assignments = new Map(
     statements.flatMap((statement) => (statement.name ? [[statement.name, statement] as const] : [])),
@@ -63,8 +65,11 @@ export function parseDotenv(content: string, file: string, isSetting: (name: str
     for (const other of placeholdersIn(assignments.get(name)?.value ?? '')) relevantNames.add(other);
   const warnings = statements.flatMap((statement) => {
     const { name = '', line, value } = statement;
+    // Only the last assignment to a variable takes effect.
     const isEffective = relevantNames.has(name) && assignments.get(name) === statement;
-    const difference = isEffective && (differenceFromCompose(value) ?? forwardReferenceWarning(statement, assignments));
+    const difference = isEffective
+      ? (differenceFromCompose(value) ?? forwardReferenceWarning(statement, assignments))
+      : undefined;
     return [
       ...(difference ? [`line ${line}: ${difference}`] : []),
       ...ignoredSettingWarnings(statement, variables, isSetting),
@@ -81,12 +86,16 @@ export function parseDotenv(content: string, file: string, isSetting: (name: str
   };
 }
 
+/** Splits a file into statements: single lines, or all lines of an assignment with a multiline quoted value. */
 function parseStatements(content: string): Statement[] {
   const lines = content.split('\n');
   // Matches a quoted value, which may span lines and contain escaped quotes, and any comment after it.
   const quotedValue = /(["'`])(?:\\\1|(?!\1)[\s\S])*\1[^\S\n]*(?:#[^\n]*)?(?=\n|$)/y;
   const statements: Statement[] = [];
-  for (let at = 0, offset = 0; at < lines.length; ) {
+  let at = 0;
+  // The position of line `at` in `content`.
+  let offset = 0;
+  while (at < lines.length) {
     const first = lines[at]!;
     const isHeading = isHeadingOf(first, lines[at + 1] ?? '');
     const [head = '', name] = assignment.exec(first) ?? [];
@@ -103,8 +112,8 @@ function parseStatements(content: string): Statement[] {
 /** Whether `line` is a label such as `Cache:` above the assignment `next`. */
 function isHeadingOf(line: string, next: string): boolean {
   // Because of its padding, a secret in Base64 looks like an assignment.
-  const isValue = hasPrefix(line) && !hasPrefix(next) && /^\s*[\w-]+==?\s*$/.test(next);
-  return !isValue && /^\s*(?:export\s+)?[\w.-]+:$/.test(line) && assignment.test(next);
+  const isNextLineValue = hasPrefix(line) && !hasPrefix(next) && /^\s*[\w-]+==?\s*$/.test(next);
+  return !isNextLineValue && /^\s*(?:export\s+)?[\w.-]+:$/.test(line) && assignment.test(next);
 }
 
 /** Returns a warning for each line that mentions a setting without assigning it. */
@@ -115,10 +124,11 @@ function ignoredSettingWarnings(
 ): string[] {
   const isAssigned = name !== undefined && Object.hasOwn(variables, name);
   return texts.flatMap((text, at) => {
+    const startsAssignment = isAssigned && at === 0;
     // Search the line without the statement's own `NAME=` and without any comment.
-    const code = (isAssigned && at === 0 ? text.replace(assignment, '') : text).replace(/(^|\s)#.*/, '');
+    const code = (startsAssignment ? text.replace(assignment, '') : text).replace(/(^|\s)#.*/, '');
     const prefixedName = (isAssigned ? mentionInValue : mention).exec(code)?.[0];
-    const leadingName = (isAssigned && at === 0) || isHeading ? undefined : /^\s*([\w.-]+)\s*[=:]/.exec(code)?.[1];
+    const leadingName = startsAssignment || isHeading ? undefined : /^\s*([\w.-]+)\s*[=:]/.exec(code)?.[1];
     const setting = prefixedName ?? (leadingName && isSetting(leadingName) ? leadingName : undefined);
     if (setting === undefined) return [];
     const remedy = isAssigned
@@ -133,6 +143,7 @@ function placeholdersIn(value: string): string[] {
   return [...value.matchAll(/\$\$|\$\{?(\w+)/g)].flatMap(([, name]) => name ?? []);
 }
 
+/** Returns a warning if a value references a variable that the file assigns later. */
 function forwardReferenceWarning(
   { line, value }: Statement,
   assignments: ReadonlyMap<string, Statement>,
@@ -159,6 +170,7 @@ function differenceFromCompose(value: string): string | undefined {
   const [, inside, rest] = new RegExp(`^${quote}((?:\\\\.|[^\\\\${quote}])*)${quote}(.*)$`, 's').exec(value) ?? [];
   if (inside === undefined || !/^\s*(#|$)/.test(rest!))
     return 'the quotes do not enclose the whole value, so Compose reads it differently; put all of it in one pair of quotes';
+  // The escapes that Compose interprets but the dotenv library does not.
   const escapes = quote === '"' ? /^\\[abftv0"\\$]/ : /^\\'/;
   return inside.match(/\\./gs)?.some((pair) => escapes.test(pair)) ? escapeDifference : undefined;
 }

@@ -20,7 +20,10 @@ const nonSettingVariables = new Set([
   'DCACHE_BACKUP_SESSION_TOKEN',
 ]);
 
-/** Also matches the variables of `dcache-client` and `dcache run`. `DCACHE_CLIENT_MEMORY` is a server setting. */
+/**
+ * Whether a variable is listed above, or belongs to `dcache-client` or `dcache run`. Despite its prefix,
+ * `DCACHE_CLIENT_MEMORY` is a server setting.
+ */
 function isNonSetting(variable: string): boolean {
   return nonSettingVariables.has(variable) || /^DCACHE_(CLIENT_(?!MEMORY$)|RUN_)/.test(variable);
 }
@@ -30,7 +33,9 @@ function isNonSetting(variable: string): boolean {
  * these, but a mistake for `DCACHE_RPC_PORT`.
  */
 function isServiceLink(variable: string, value: string): boolean {
+  // Names such as DCACHE_SERVICE_HOST and DCACHE_PORT_9200_TCP_ADDR are unambiguous.
   if (/^DCACHE_(\w+_)?(SERVICE_HOST$|SERVICE_PORT($|_\w)|PORT_\d+_(TCP|UDP)_\w)/.test(variable)) return true;
+  // Names such as DCACHE_PORT and DCACHE_PORT_9200_TCP count only if their value is a URL.
   return /^DCACHE_(\w+_)?PORT(_\d+_(TCP|UDP))?$/.test(variable) && /^(tcp|udp):\/\//.test(value);
 }
 
@@ -40,6 +45,7 @@ const normalize = (name: string): string => name.replaceAll('_', '').toUpperCase
 /**
  * Reads the settings in the environment. An unknown variable causes only a warning, because container images and Helm
  * charts set their own. Throws a `TypeError` for a variable that differs from a setting only in underscores or case.
+ * `where` names the variables' source in messages, and `program` is the command whose settings are accepted.
  */
 export function readEnvironment(
   environment: NodeJS.ProcessEnv,
@@ -64,9 +70,7 @@ export function readEnvironment(
       variableBySetting.set(setting.name, variable);
       continue;
     }
-    const intendedSetting = program.settings.find(
-      (setting) => normalize(variableName(setting.name)) === normalize(variable),
-    );
+    const intendedSetting = program.settings.find(({ name }) => normalize(variableName(name)) === normalize(variable));
     if (intendedSetting)
       throw new TypeError(
         `${where} has the unknown variable ${variable}; did you mean ${variableName(intendedSetting.name)}?`,

@@ -38,9 +38,12 @@ export function interpolate(template: string, variables: Variables, needsBraces:
     let at = 0;
     while (at < text.length && steps < maxSteps && result.length < maxLength) {
       placeholderStart.lastIndex = at;
-      const [head, bare, name = bare, colon, operator] =
-        (!requiresBraces || text[at + 1] === '{' ? placeholderStart.exec(text) : null) ?? [];
+      const mayBePlaceholder = !requiresBraces || text[at + 1] === '{';
+      const match = mayBePlaceholder ? placeholderStart.exec(text) : null;
+      const [head, bareName, bracedName, colon, operator] = match ?? [];
+      const name = bracedName ?? bareName;
       if (head === undefined || name === undefined) {
+        // Copy an ordinary character, or one dollar sign for `$$`.
         result += text[at];
         at += head?.length ?? 1;
         continue;
@@ -50,6 +53,7 @@ export function interpolate(template: string, variables: Variables, needsBraces:
       steps++;
       const found = lookUp(name, parents);
       const argument = (): string => expand(text.slice(at + head.length, end - 1), parents, requiresBraces);
+      // With a colon, an empty variable counts as unset.
       const value = applyOperator(colon && found === '' ? undefined : found, operator, argument);
       if (value === undefined) missing.push({ name, isRequired: operator === '?' });
       result += value ?? text.slice(at, end);
@@ -58,17 +62,17 @@ export function interpolate(template: string, variables: Variables, needsBraces:
     return result + text.slice(at);
   }
 
+  /** Returns a variable's expanded value. A variable that refers to itself, even indirectly, counts as unset. */
   function lookUp(name: string, parents: readonly string[]): string | undefined {
     const text = parents.includes(name) ? undefined : file.get(name);
-    return (
-      environment.get(name) ??
-      (text && expand(text, [...parents, name], needsBraces || variables.quoted?.has(name) === true))
-    );
+    const requiresBraces = needsBraces || variables.quoted?.has(name) === true;
+    return environment.get(name) ?? (text && expand(text, [...parents, name], requiresBraces));
   }
 
   return { text: expand(template, [], needsBraces), missing };
 }
 
+/** `+` substitutes the argument if the variable is set, and `-` if it is unset. Undefined means that it is missing. */
 function applyOperator(
   value: string | undefined,
   operator: string | undefined,
@@ -78,7 +82,7 @@ function applyOperator(
   return operator === '-' ? (value ?? argument()) : value;
 }
 
-/** The position after the brace that closes an open placeholder. */
+/** The position after the brace that closes an open placeholder, or undefined if there is no such brace. */
 function endOfBraces(text: string, from: number): number | undefined {
   for (let at = from, depth = 1; at < text.length; at++) {
     if (text[at] === '{') depth++;
@@ -90,10 +94,12 @@ function endOfBraces(text: string, from: number): number | undefined {
 /** Expands a template as version 0.7.0 did, because existing data and clients may depend on that result. */
 export function interpolateLegacy(template: string, { environment, file }: Variables, isSecret: boolean): string {
   const valuesByName = new Map(Object.entries({ ...file, ...environment }));
+  // That version knew only `${NAME}` and `${NAME:-default}`, without nesting.
   const placeholder = /\$\{(\w{1,200})(?::-([^${}]{0,1000}))?\}/g;
-  const isUnset = [...template.matchAll(placeholder)].some(
+  const hasUnsetVariable = [...template.matchAll(placeholder)].some(
     ([, name, byDefault]) => (valuesByName.get(name!) ?? byDefault) === undefined,
   );
-  if (isUnset || (!isSecret && /\$[A-Z_]{2}/.test(template))) return template;
+  // It expanded nothing if a variable was unset, or if a value other than a secret contained a `$NAME` without braces.
+  if (hasUnsetVariable || (!isSecret && /\$[A-Z_]{2}/.test(template))) return template;
   return template.replace(placeholder, (_, name: string, byDefault = '') => valuesByName.get(name) || byDefault);
 }

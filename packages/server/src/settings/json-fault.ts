@@ -34,6 +34,7 @@ const messages: Readonly<Record<string, string>> = {
  */
 export function findJsonFault(text: string): JsonFault | undefined {
   let fault: JsonFault | undefined;
+  // Throwing is the only way to stop the visitor. The exception is caught below.
   const stop = (offset: number, message: string): never => {
     fault = { offset, message };
     throw new SyntaxError(message);
@@ -41,7 +42,8 @@ export function findJsonFault(text: string): JsonFault | undefined {
   /** The keys of each open object or array. */
   const keySetStack: Set<string>[] = [];
   const begin = (offset: number): void => {
-    if (keySetStack.push(new Set()) > maxDepth) stop(offset, `values are nested more than ${maxDepth} deep`);
+    keySetStack.push(new Set());
+    if (keySetStack.length > maxDepth) stop(offset, `values are nested more than ${maxDepth} deep`);
   };
   const end = (): void => void keySetStack.pop();
   const visitor: JSONVisitor = {

@@ -7,6 +7,8 @@ import { parseSetting, validateValue } from './values.js';
 
 export type { ServerOptions } from './server-options.js';
 
+const minBackupMaxAgeMs = 100;
+
 /** The options that have no default, and so remain undefined unless they are set. */
 type Optional = Extract<
   keyof ServerOptions,
@@ -60,16 +62,7 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
     );
   if (options.firstStartFile && !options.bootstrap)
     throw new TypeError('--first-start-file needs --bootstrap: only the bootstrap node uses it');
-  if ((filledOptions.backupRequired || filledOptions.backupMaxAgeMs > 0) && !filledOptions.backup)
-    throw new TypeError(
-      `${settingName(filledOptions.backupRequired ? 'backup-required' : 'backup-max-age')} needs ` +
-        `${settingName('backup')}: the backup location`,
-    );
-  if (filledOptions.backupMaxAgeMs > 0 && filledOptions.backupMaxAgeMs < 100)
-    throw new TypeError(
-      `${settingName('backup-max-age')} must be 0 or at least 100 ms to allow time for an upload, got ` +
-        `${filledOptions.backupMaxAgeMs} ms`,
-    );
+  checkBackup(filledOptions);
   checkBootstrapExpect(filledOptions);
   checkIoThreads(filledOptions.ioThreads);
   return {
@@ -108,6 +101,19 @@ function withDefaults(options: ServerOptions): FilledOptions {
     if (!isUnset) filledOptions[option] = validateValue(setting, value);
   }
   return filledOptions as FilledOptions;
+}
+
+function checkBackup({ backup, backupRequired, backupMaxAgeMs }: FilledOptions): void {
+  if ((backupRequired || backupMaxAgeMs > 0) && !backup)
+    throw new TypeError(
+      `${settingName(backupRequired ? 'backup-required' : 'backup-max-age')} needs ` +
+        `${settingName('backup')}: the backup location`,
+    );
+  if (backupMaxAgeMs > 0 && backupMaxAgeMs < minBackupMaxAgeMs)
+    throw new TypeError(
+      `${settingName('backup-max-age')} must be 0 or at least 100 ms to allow time for an upload, got ` +
+        `${backupMaxAgeMs} ms`,
+    );
 }
 
 function checkBootstrapExpect({ bootstrapExpect, bootstrap, standalone, join }: FilledOptions): void {
@@ -184,16 +190,17 @@ function checkRpcKey(key: string, serfRpc: Address | undefined): void {
 /** Validates the engine options. In engine mode, there is no cluster and no local data. */
 function checkEngine(options: ServerOptions): void {
   const { engine, engineReplicas, engineTlsCaFile, engineTlsCertFile, engineTlsKeyFile } = options;
-  const tlsFile = engineTlsCaFile || engineTlsCertFile || engineTlsKeyFile;
+  const hasTlsFile = Boolean(engineTlsCaFile || engineTlsCertFile || engineTlsKeyFile);
   if (!engine) {
     if (engineReplicas) throw new TypeError('--engine-replicas needs --engine');
-    if (tlsFile)
+    if (hasTlsFile)
       throw new TypeError('--engine-tls-ca-file, --engine-tls-cert-file and --engine-tls-key-file need --engine');
     return;
   }
   const { isTls } = parseEngine(engine);
-  if (tlsFile && !isTls) throw new TypeError('--engine must begin with rediss:// when TLS files are set, got redis://');
-  if (!engineTlsCertFile !== !engineTlsKeyFile)
+  if (hasTlsFile && !isTls)
+    throw new TypeError('--engine must begin with rediss:// when TLS files are set, got redis://');
+  if (Boolean(engineTlsCertFile) !== Boolean(engineTlsKeyFile))
     throw new TypeError('--engine-tls-cert-file and --engine-tls-key-file must be used together');
   const noClusterReason = 'the engine holds the data, and nodes do not form a cluster';
   const incompatibleFlags: readonly [flag: string, isGiven: unknown, why: string][] = [
@@ -215,10 +222,7 @@ function checkEngine(options: ServerOptions): void {
     if (isGiven) throw new TypeError(`--engine and ${flag} cannot be used together: ${reason}`);
 }
 
-/**
- * Checks the name of a node, which is used in gossip and in the log: 1 to 128 bytes without spaces or control
- * characters.
- */
+/** Validates a node's name, which is used in gossip and in the log. */
 function checkNodeName(text: string): string {
   if (Buffer.byteLength(text) > 128 || !/^[^\p{C}\s/]+$/u.test(text))
     throw new TypeError(
@@ -261,8 +265,9 @@ function checkIoThreads(count: number): void {
 /** Parses `host`, `host:port` or `[v6]:port`. */
 function parseAdvertise(text: string | undefined): ResolvedOptions['advertise'] {
   if (text === undefined || text === '') return undefined;
-  const parsed =
-    parseAddress(text) ?? parseAddress(text.includes(':') && !text.startsWith('[') ? `[${text}]:0` : `${text}:0`);
+  const bracketedHost = text.includes(':') && !text.startsWith('[') ? `[${text}]` : text;
+  // Port 0 stands in for a missing port.
+  const parsed = parseAddress(text) ?? parseAddress(`${bracketedHost}:0`);
   if (!parsed) throw new TypeError(`${settingName('advertise')} must be host or host:port, got ${show(text)}`);
   return { host: parsed.host, port: parsed.port === 0 ? undefined : parsed.port };
 }

@@ -10,7 +10,7 @@ import { readNameFile } from './stored-name.js';
  * These settings accept any text of at least `minPasswordLength`, so a literal placeholder may be in use as their
  * value.
  */
-const passwords = ['DCACHE_SECRET', 'DCACHE_METRICS_TOKEN', 'DCACHE_SERF_RPC_AUTH'];
+const passwordVariables = ['DCACHE_SECRET', 'DCACHE_METRICS_TOKEN', 'DCACHE_SERF_RPC_AUTH'];
 const minPasswordLength = 16;
 /** Matches a real placeholder. A random secret may contain `${`, but is very unlikely to match these forms. */
 const placeholderInSecret = /^\$\{|\$\{(\w+(\}|:?[-?+])|[A-Z_]{3})/;
@@ -19,15 +19,16 @@ const placeholderInSecret = /^\$\{|\$\{(\w+(\}|:?[-?+])|[A-Z_]{3})/;
 interface Deployment {
   /**
    * `earlier` if version 0.7.0 or older created the data directory, or `unknown` if the deployment has a backup or
-   * other members, whose age cannot be determined.
+   * other members, whose age cannot be determined. Otherwise, `new`.
    */
   readonly age: 'new' | 'earlier' | 'unknown';
+  /** The node name stored in the data directory, if any. */
   readonly nodeName?: unknown;
   /** Whether only the peers have the data, so that a rolling update to a different secret would lose it. */
   readonly dependsOnPeers?: boolean;
 }
 
-/** The expansion of one value. */
+/** The context for expanding one setting. `warn` and `createError` prefix their text with its name and source. */
 interface Expansion {
   readonly value: EffectiveSetting;
   /** The name of the setting's environment variable. */
@@ -67,13 +68,14 @@ export function expandPlaceholders(
   };
   // Detection needs some settings, so expand those provisionally and discard their warnings.
   const deployment = detectDeployment((name) => {
-    const value = effective.findLast((value) => variableOf(value) === variableName(name));
+    const value = effective.findLast((candidate) => variableOf(candidate) === variableName(name));
     return String((value && expand(value, { age: 'unknown' }, []).written) ?? '');
   });
   const warnings: string[] = [];
   return { effective: effective.map((value) => expand(value, deployment, warnings)), warnings };
 }
 
+/** Returns a setting's environment variable. Some settings are already named after their variable. */
 function variableOf({ setting: { name } }: EffectiveSetting): string {
   return /^DCACHE_/i.test(name) ? name : variableName(name);
 }
@@ -82,6 +84,7 @@ function variableOf({ setting: { name } }: EffectiveSetting): string {
 function detectDeployment(read: (setting: string) => string): Deployment {
   const dataDir = read('data-dir');
   const { name: nodeName, placeholders } = dataDir ? readNameFile(dataDir) : {};
+  // Only versions after 0.7.0 write the `placeholders` field.
   if (nodeName !== undefined && placeholders === undefined) return { age: 'earlier', nodeName };
   const backup = read('backup');
   const hasBackup = /^file:/i.test(backup) ? exists(backup) : backup !== '';
@@ -95,16 +98,17 @@ function detectDeployment(read: (setting: string) => string): Deployment {
 /** Expands a value that is not a secret. Keeps the literal text if an existing path or node name depends on it. */
 function expandText(rawValue: string, expansion: Expansion): string {
   const { value, variable, variables, deployment, warn, createError } = expansion;
-  const { placeholder } = value.setting;
-  const isPath = placeholder === 'file' || placeholder === 'directory';
-  const isLocation = isPath || placeholder === 'url';
+  // A setting's `placeholder` is the label of its value in the help, such as `<file>`.
+  const valueKind = value.setting.placeholder;
+  const isPath = valueKind === 'file' || valueKind === 'directory';
+  const isLocation = isPath || valueKind === 'url';
   const isQuoted = variables.quoted?.has(variable) === true;
   const withHome = (path: string): string => (isPath ? path.replace(/^~(?=$|[/\\])/, () => homedir()) : path);
   const { text, legacyText, missing } = expandBothWays(rawValue, expansion, { needsBraces: isQuoted });
   const result = withHome(text);
-  const fault = missing[0]
-    ? `the variable ${missing[0].name} is not set`
-    : text.includes('${') && expansionAdvice(value);
+  let fault: string | undefined;
+  if (missing[0]) fault = `the variable ${missing[0].name} is not set`;
+  else if (text.includes('${')) fault = expansionAdvice(value);
 
   const valueInUse = [rawValue, withHome(legacyText)].find((candidate) =>
     isLocation ? exists(candidate) : variable === 'DCACHE_ID' && candidate === deployment.nodeName,
@@ -138,7 +142,9 @@ function expandSecret(rawValue: string, expansion: Expansion): string {
   if (isFromFile && /^(\$\{\w+\})+$/.test(text)) throw createError(unsetVariableMessage);
   // Whether version 0.7.0 could have used the text as a password: long enough, no spaces, and not a lone placeholder.
   const mayBeInUse =
-    passwords.includes(variable) && legacyText.length >= minPasswordLength && !/\s|^\$\{\w+\}$/.test(legacyText);
+    passwordVariables.includes(variable) &&
+    legacyText.length >= minPasswordLength &&
+    !/\s|^\$\{\w+\}$/.test(legacyText);
   const isLegacyDeployment = mayBeInUse && deployment.age === 'earlier';
   if (isLegacyDeployment && legacyText !== text) {
     warn(
@@ -148,7 +154,7 @@ function expandSecret(rawValue: string, expansion: Expansion): string {
   }
   if (text.includes('${')) {
     const fault = missing.length > 0 ? 'a variable in it is not set' : expansionAdvice(value);
-    const isRequired = !isLegacyDeployment && missing.some((variable) => variable.isRequired);
+    const isRequired = !isLegacyDeployment && missing.some((unset) => unset.isRequired);
     if (isRequired || (deployment.age === 'new' && placeholderInSecret.test(text)))
       throw createError(`has a placeholder that cannot be expanded: ${fault}`);
     warn(`is used literally: ${fault}`);
@@ -176,7 +182,7 @@ function expandBothWays(
   { needsBraces }: { needsBraces: boolean },
 ) {
   if (value.source !== 'file') return { text: rawValue, legacyText: rawValue, missing: [] };
-  // A value that consists only of `$NAME` is not a random secret, so treat it as a required variable.
+  // A value that consists only of `$NAME` is not a random secret, so rewrite it as the required `${NAME?}`.
   const template = variables.quoted?.has(variable) ? rawValue : rawValue.replace(/^\$([A-Z_][A-Z\d_]*)$/, '$${$1?}');
   // Exclude the setting's own entry in the file, so that it cannot refer to itself.
   const { [variable]: _, ...file } = variables.file ?? {};
@@ -192,6 +198,7 @@ function expansionAdvice({ source }: EffectiveSetting): string {
     : 'variables are expanded only in configuration files';
 }
 
+/** Whether a path or `file:` URL exists. False if the URL is invalid. */
 function exists(location: string): boolean {
   try {
     return existsSync(/^file:/i.test(location) ? fileURLToPath(location) : location);

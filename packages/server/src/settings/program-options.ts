@@ -16,7 +16,10 @@ export type WrittenOptions = {
     | (NonNullable<ServerOptions[Name]> extends number | readonly string[] ? string : never);
 };
 
-/** Parses the options that an application passed to the server. Throws a `TypeError` that names the flag. */
+/**
+ * Parses the options that an application passed to the server, and chooses a default `id` if the host name is
+ * unsuitable. Throws a `TypeError` that names the flag.
+ */
 export function parseProgramOptions(rawOptions: WrittenOptions): ServerOptions {
   const parsed: Record<string, unknown> = { ...rawOptions };
   for (const setting of settings) {
@@ -65,6 +68,8 @@ export function ignoredDataDirWarning({ dataDir, inMemory }: ServerOptions): str
  * and cannot call `useSettingNames`.
  */
 export function inOptionNames(message: string): string {
+  // Matches `--flag` outside a word or path, and any `=` before a boolean: `--in-memory=false` becomes `inMemory:
+  // false`.
   return message.replace(/(?<![\w/-])--([a-z][a-z-]*)(=(?=true|false))?/g, (flag, name: string, equals?: string) => {
     const setting = settingNamed(name);
     if (!setting) return flag;
@@ -72,7 +77,7 @@ export function inOptionNames(message: string): string {
   });
 }
 
-/** Applies `inOptionNames` to an error's message. */
+/** Applies `inOptionNames` to an error's message and stack, in place. Returns the same error. */
 export function withOptionNames(error: unknown): unknown {
   if (!(error instanceof Error) || !error.message.includes('--')) return error;
   const message = inOptionNames(error.message);

@@ -41,6 +41,7 @@ export function settingNamed(name: string): Setting | undefined {
 
 /** Returns a function that names each setting as the user spelled it in `args`, or else by its documented flag. */
 export function flagNames(args: readonly string[]): SettingNames {
+  // Strip each flag's leading dashes and its `=value`.
   const suppliedNames = args.filter((arg) => arg.startsWith('-')).map((arg) => arg.replace(/^-+|=.*/g, ''));
   return (id) => `--${synonymsOf(id).find((name) => suppliedNames.includes(name)) ?? settingNamed(id)?.name ?? id}`;
 }

@@ -22,6 +22,7 @@ export function parseSetting(setting: Setting, rawValue: RawValue): unknown {
     case 'boolean':
       return parseBoolean(text, name);
     case 'count':
+      // Up to 15 digits always fit in a safe integer. A zero fraction, as in `3.0`, is allowed.
       if (!/^\d{1,15}(?:\.0+)?$/.test(text))
         throw new TypeError(`${settingName(name)} must be a whole number, got ${JSON.stringify(text)}`);
       return Number(text);
@@ -48,6 +49,7 @@ export function booleanOf(text: string): boolean | undefined {
   return /^(false|f|0|no)$/i.test(text) ? false : undefined;
 }
 
+/** Like `booleanOf`, but throws a `TypeError` that mentions the flag `name` if the text is invalid. */
 export function parseBoolean(text: string, name: string): boolean {
   const value = booleanOf(text);
   if (value === undefined)

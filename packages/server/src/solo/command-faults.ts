@@ -11,6 +11,7 @@ interface PlannedFault {
   readonly fault: CommandFault;
   /** The lowercase name of the command to affect. If undefined, any command matches. */
   readonly command: string | undefined;
+  /** How many more commands the fault affects. */
   remaining: number;
 }
 
@@ -27,38 +28,43 @@ const redisErrors: Readonly<Record<string, string>> = {
 /** The faults that a test has injected for upcoming commands. Each command gets the first fault that matches. */
 export class CommandFaults {
   readonly #clock: Clock;
-  #pendingFaults: PlannedFault[] = [];
+  #plannedFaults: PlannedFault[] = [];
   /** Functions that each release a delayed command. */
-  readonly #delays = new Set<() => void>();
+  readonly #delayReleases = new Set<() => void>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
   get isPlanned(): boolean {
-    return this.#pendingFaults.length > 0;
+    return this.#plannedFaults.length > 0;
   }
 
+  /** Plans a fault for the next `count` matching commands. A known error code is expanded to Redis's full message. */
   add(fault: CommandFault, count: number, command?: string): void {
     const resolvedFault =
       fault.kind === 'error' ? { ...fault, message: redisErrors[fault.message] ?? fault.message } : fault;
-    this.#pendingFaults.push({ fault: resolvedFault, command: command?.toLowerCase(), remaining: count });
+    this.#plannedFaults.push({ fault: resolvedFault, command: command?.toLowerCase(), remaining: count });
   }
 
   /** Discards the planned faults, and lets delayed commands run. */
   clear(): void {
-    this.#pendingFaults = [];
-    for (const release of this.#delays) release();
+    this.#plannedFaults = [];
+    for (const release of this.#delayReleases) release();
   }
 
   /** Runs a command, unless a fault is due. `disconnect` disconnects the client. */
-  run(name: string, run: () => RespReply | Promise<RespReply>, disconnect: () => void): RespReply | Promise<RespReply> {
-    const next = this.#pendingFaults.find(({ command }) => command === undefined || command === name);
-    if (!next) return run();
-    if (--next.remaining === 0) this.#pendingFaults.splice(this.#pendingFaults.indexOf(next), 1);
-    const { fault } = next;
+  run(
+    name: string,
+    execute: () => RespReply | Promise<RespReply>,
+    disconnect: () => void,
+  ): RespReply | Promise<RespReply> {
+    const planned = this.#plannedFaults.find(({ command }) => command === undefined || command === name);
+    if (!planned) return execute();
+    if (--planned.remaining === 0) this.#plannedFaults.splice(this.#plannedFaults.indexOf(planned), 1);
+    const { fault } = planned;
     if (fault.kind === 'error') throw new RespError(fault.message);
-    if (fault.kind === 'delay') return this.#delay(fault.ms).then(run);
+    if (fault.kind === 'delay') return this.#delay(fault.ms).then(execute);
     disconnect();
     // The client is gone, so the command never gets a reply.
     return new Promise(() => {});
@@ -67,8 +73,8 @@ export class CommandFaults {
   async #delay(ms: number): Promise<void> {
     const abortController = new AbortController();
     const release = (): void => abortController.abort();
-    this.#delays.add(release);
+    this.#delayReleases.add(release);
     await pause(this.#clock, ms, abortController.signal);
-    this.#delays.delete(release);
+    this.#delayReleases.delete(release);
   }
 }

@@ -50,34 +50,34 @@ export class DataFile {
     await this.#save();
   }
 
-  /**
-   * Saves the data after any save in progress. It renames a complete file, so an interruption leaves no partial file.
-   */
+  /** Saves the data after any save in progress, even if that save fails. */
   #save(): Promise<void> {
-    this.#saving = this.#saving
-      .catch(() => {})
-      .then(async () => {
-        const { revision, store } = this.#cache;
-        if (revision === this.#savedRevision) return;
-        const snapshot = store.snapshot();
-        try {
-          const temporaryPath = `${this.#path}.part`;
-          const bytes = concatBytes([...writeSnapshotFile(snapshot.chunks())]);
-          // Remove any file left over from an interrupted save, because overwriting it would keep its permissions.
-          await rm(temporaryPath, { force: true });
-          await writeFile(temporaryPath, bytes, { flag: 'wx', mode: 0o600 });
-          await rename(temporaryPath, this.#path);
-        } catch (error) {
-          throw fileError(`cannot save the data to ${this.#path}`, error as Error);
-        } finally {
-          snapshot.close();
-        }
-        this.#savedRevision = revision;
-      });
+    this.#saving = this.#saving.catch(() => {}).then(() => this.#writeIfChanged());
     return this.#saving;
+  }
+
+  /** Writes a temporary file and renames it, so that an interruption cannot leave a partial data file. */
+  async #writeIfChanged(): Promise<void> {
+    const { revision, store } = this.#cache;
+    if (revision === this.#savedRevision) return;
+    const snapshot = store.snapshot();
+    try {
+      const temporaryPath = `${this.#path}.part`;
+      const bytes = concatBytes([...writeSnapshotFile(snapshot.chunks())]);
+      // Remove any file left over from an interrupted save, because overwriting it would keep its permissions.
+      await rm(temporaryPath, { force: true });
+      await writeFile(temporaryPath, bytes, { flag: 'wx', mode: 0o600 });
+      await rename(temporaryPath, this.#path);
+    } catch (error) {
+      throw fileError(`cannot save the data to ${this.#path}`, error as Error);
+    } finally {
+      snapshot.close();
+    }
+    this.#savedRevision = revision;
   }
 }
 
+/** Writes the entries of a snapshot file to the cache. */
 async function load(bytes: Uint8Array, cache: SoloCache, clock: Clock): Promise<void> {
   const { maxBytes } = cache.store.stats();
   const reader = SnapshotFileReader.forStore(maxBytes, (message) => process.emitWarning(message));
@@ -89,5 +89,6 @@ async function load(bytes: Uint8Array, cache: SoloCache, clock: Clock): Promise<
     maxValueBytes: maxBytes,
     waitForStore: async () => cache.store,
   });
-  await restore.run(reader.finish(), false);
+  const deletesExistingEntries = false;
+  await restore.run(reader.finish(), deletesExistingEntries);
 }

@@ -1,18 +1,18 @@
 import { type Clock, systemClock } from '@dcache/base';
 
 interface Timer {
-  dueMs: number;
+  dueAtMs: number;
   readonly run: () => void;
   /** The repeat interval. Undefined for a one-shot timer. */
   readonly everyMs: number | undefined;
 }
 
-/** The maximum delay of a real timer. Longer delays overflow in Node.js. */
+/** The maximum delay of a real timer. It stays below 2 ** 31, at which Node.js's timers overflow. */
 const maxDelayMs = 2 ** 30;
 
 /** A real-time clock that tests can also advance. Timers that become due then run immediately, in order. */
 export class MovingClock implements Clock {
-  readonly #clock: Clock;
+  readonly #realClock: Clock;
   readonly #timers = new Set<Timer>();
   /** The total time that `advance` has skipped. */
   #aheadMs = 0;
@@ -21,30 +21,30 @@ export class MovingClock implements Clock {
   #cancelRealTimer: (() => void) | undefined;
 
   constructor(clock: Clock = systemClock) {
-    this.#clock = clock;
+    this.#realClock = clock;
   }
 
   monotonicMs(): number {
-    return this.#clock.monotonicMs() + this.#aheadMs;
+    return this.#realClock.monotonicMs() + this.#aheadMs;
   }
 
   wallMs(): number {
-    return Math.floor(this.#clock.wallMs() + (this.#aheadMs - this.#rewoundMs));
+    return Math.floor(this.#realClock.wallMs() + (this.#aheadMs - this.#rewoundMs));
   }
 
   after(delayMs: number, run: () => void): () => void {
-    return this.#add({ dueMs: this.monotonicMs() + delayMs, run, everyMs: undefined });
+    return this.#add({ dueAtMs: this.monotonicMs() + delayMs, run, everyMs: undefined });
   }
 
   every(everyMs: number, run: () => void): () => void {
-    return this.#add({ dueMs: this.monotonicMs() + everyMs, run, everyMs });
+    return this.#add({ dueAtMs: this.monotonicMs() + everyMs, run, everyMs });
   }
 
   /** Advances the clock, stopping at each timer that falls due to run it. */
   advance(ms: number): void {
     const endMs = this.monotonicMs() + ms;
-    for (let next = this.#earliestTimer(); next && next.dueMs <= endMs; next = this.#earliestTimer()) {
-      this.#aheadMs += Math.max(0, next.dueMs - this.monotonicMs());
+    for (let next = this.#earliestTimer(); next && next.dueAtMs <= endMs; next = this.#earliestTimer()) {
+      this.#aheadMs += Math.max(0, next.dueAtMs - this.monotonicMs());
       this.#fire(next, endMs);
     }
     this.#aheadMs += Math.max(0, endMs - this.monotonicMs());
@@ -70,18 +70,18 @@ export class MovingClock implements Clock {
 
   #earliestTimer(): Timer | undefined {
     let first: Timer | undefined;
-    for (const timer of this.#timers) if (!first || timer.dueMs < first.dueMs) first = timer;
+    for (const timer of this.#timers) if (!first || timer.dueAtMs < first.dueAtMs) first = timer;
     return first;
   }
 
   /**
-   * Runs a timer. A periodic timer then skips to its last run before `endMs`, or advancing an hour could run it 36,000
-   * times.
+   * Runs a timer. A periodic timer then skips to its last run before `endMs`. Otherwise, advancing by an hour would
+   * run a 100 ms timer 36,000 times.
    */
   #fire(timer: Timer, endMs: number): void {
     const { everyMs } = timer;
     if (everyMs === undefined) this.#timers.delete(timer);
-    else timer.dueMs += everyMs * Math.max(1, Math.floor((endMs - timer.dueMs) / everyMs));
+    else timer.dueAtMs += everyMs * Math.max(1, Math.floor((endMs - timer.dueAtMs) / everyMs));
     timer.run();
   }
 
@@ -90,14 +90,14 @@ export class MovingClock implements Clock {
     this.#cancelRealTimer?.();
     const next = this.#earliestTimer();
     if (!next) return;
-    this.#cancelRealTimer = this.#clock.after(
-      Math.min(maxDelayMs, Math.max(0, next.dueMs - this.monotonicMs())),
-      () => {
-        const nowMs = this.monotonicMs();
-        for (let due = this.#earliestTimer(); due && due.dueMs <= nowMs; due = this.#earliestTimer())
-          this.#fire(due, nowMs);
-        this.#schedule();
-      },
-    );
+    const delayMs = Math.min(maxDelayMs, Math.max(0, next.dueAtMs - this.monotonicMs()));
+    this.#cancelRealTimer = this.#realClock.after(delayMs, () => this.#fireDueTimers());
+  }
+
+  #fireDueTimers(): void {
+    const nowMs = this.monotonicMs();
+    for (let next = this.#earliestTimer(); next && next.dueAtMs <= nowMs; next = this.#earliestTimer())
+      this.#fire(next, nowMs);
+    this.#schedule();
   }
 }

@@ -25,6 +25,8 @@ export interface SoloApisOptions {
   readonly resp: Pick<NonNullable<ProtocolContext['resp']>, 'faults' | 'relay' | 'isAlive' | 'firstClientId'>;
 }
 
+const slowRequestMs = 1_000;
+
 const throwNoCluster = (): never => {
   throw new DcacheError('unsupported', 'the test server has no cluster to administer');
 };
@@ -34,7 +36,7 @@ const throwNoCluster = (): never => {
  */
 export function openSoloApis({ enabled, cache, status, authorize, clock, resp }: SoloApisOptions): Promise<ClientApis> {
   const limits = { ...defaultLimits, maxValueBytes: maxLimits.maxValueBytes };
-  const metrics = new RequestMetrics(new SlowLog(1_000, clock, silentLogger), {});
+  const metrics = new RequestMetrics(new SlowLog(slowRequestMs, clock, silentLogger));
   const handler = new RequestGate(cache, { ...limits, defaultTtlMs: 0 }, (isHit) => metrics.observeRead(isHit));
   handler.open();
   const cluster = randomBytes(8).toString('hex');
@@ -47,7 +49,7 @@ export function openSoloApis({ enabled, cache, status, authorize, clock, resp }:
     onCutOff: () => {},
     clock: systemClock,
   });
-  const pages: Readonly<Record<string, () => unknown>> = {
+  const internalRoutes: Readonly<Record<string, () => unknown>> = {
     '/-/live': () => ({ live: true }),
     '/-/ready': () => ({ ready: true }),
     '/-/servers': cache.servers,
@@ -56,7 +58,8 @@ export function openSoloApis({ enabled, cache, status, authorize, clock, resp }:
   const http: ProtocolContext['http'] = {
     // If there is no password, check the Host header, so that web pages in a local browser cannot reach the data.
     checkHost: authorize ? undefined : createHostCheck([]),
-    internal: (path) => (Object.hasOwn(pages, path) ? { status: 200, body: pages[path]!() } : undefined),
+    internal: (path) =>
+      Object.hasOwn(internalRoutes, path) ? { status: 200, body: internalRoutes[path]!() } : undefined,
   };
   const admin = {
     diagnostics: {

@@ -36,6 +36,10 @@ const knownOptions: Known<RedisOptions> = {
 };
 
 const defaultMaxBytes = 1_073_741_824;
+/** Each node has its own range of client IDs, so that IDs are unique across nodes. */
+const clientIdsPerNode = 2 ** 32;
+/** A duration without a unit gets a warning if it is far below this many milliseconds. */
+const typicalDurationMs = 10_000;
 
 interface SoloContext {
   readonly nodes: readonly SoloNode[];
@@ -85,6 +89,7 @@ class SoloRedis implements TestRedis {
     faults.clear();
     for (const api of apis) api.resp!.reset();
     await this.#settle();
+    // Reset again, because the commands that just ran may have blocked or changed settings.
     for (const api of apis) api.resp!.reset();
     clock.rewind();
     cache.reset();
@@ -93,6 +98,7 @@ class SoloRedis implements TestRedis {
   /** Waits until the server has run the commands that clients in this process have already sent. */
   #settle(): Promise<void> {
     const { nodes, cache } = this.#context;
+    // This sum changes with any network activity or write.
     return settle(() => nodes.reduce((sum, node) => sum + node.traffic, cache.index));
   }
 
@@ -226,10 +232,12 @@ class SoloNode implements RedisNode {
  */
 export async function startRedis(options: RedisOptions = {}): Promise<TestRedis> {
   warnOfUnknownOptions('startRedis', options, knownOptions);
-  const { host = '127.0.0.1', port = 0, password, maxBytes, nodes: count = 1, keepsAlive = false } = options;
-  checkOptions(options, host, count);
+  const { host = '127.0.0.1', port = 0, password, maxBytes, nodes: nodeCount = 1, keepsAlive = false } = options;
+  checkOptions(options, host, nodeCount);
   const clock = new MovingClock();
   const nodes: SoloNode[] = [];
+  // There are no elections: the first running node is reported as the leader.
+  const leader = (): SoloNode | undefined => nodes.find(({ isRunning }) => isRunning);
   const servers = (): readonly ServerInfo[] =>
     nodes.map((node, at) => ({
       id: `node${at + 1}`,
@@ -237,7 +245,6 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
       isLeader: node === leader(),
       voteStatus: 'Voter',
     }));
-  const leader = (): SoloNode | undefined => nodes.find(({ isRunning }) => isRunning);
   const eviction = maxBytes === undefined ? 'none' : 'sieve';
   const cache = new SoloCache({ maxBytes: maxBytes ?? defaultMaxBytes, eviction }, clock, servers);
   const apis: ClientApis[] = [];
@@ -248,9 +255,10 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
       throw new DcacheError('unauthenticated', 'the password is wrong');
   };
   const file = options.file === undefined ? undefined : await DataFile.open(options.file, cache, clock);
+  // `servers` names the nodes node1, node2, and so on.
   const isAlive = (name: string): boolean => nodes[Number(name.slice('node'.length)) - 1]?.isRunning ?? false;
   try {
-    for (let at = 0; at < count; at++) {
+    for (let at = 0; at < nodeCount; at++) {
       // Create the node first, because the Redis server asks for its status while the other protocols are still
       // loading.
       let accept: Accept;
@@ -261,7 +269,7 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
         clock,
         status: () => statusOf(cache, servers(), at),
         authorize: password === undefined ? undefined : authorize,
-        resp: { faults, relay: new LocalRelay(relays), isAlive, firstClientId: at * 2 ** 32 + 1 },
+        resp: { faults, relay: new LocalRelay(relays), isAlive, firstClientId: at * clientIdsPerNode + 1 },
       });
       apis.push(api);
       accept = await loadConnectionHandler(api);
@@ -278,7 +286,7 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
 
 /** Parses a duration. A number means milliseconds. A string without a unit gets a warning, as it may mean seconds. */
 function parseTimeMs(time: string | number): number {
-  const warning = typeof time === 'string' && missingUnitWarning('time', time, 10_000);
+  const warning = typeof time === 'string' && missingUnitWarning('time', time, typicalDurationMs);
   if (warning) process.emitWarning(warning);
   return parseDuration(String(time), 'time');
 }
@@ -309,9 +317,9 @@ function statusOf(cache: SoloCache, servers: readonly ServerInfo[], at: number):
   };
 }
 
-function checkOptions({ http, grpc, password }: RedisOptions, host: string, count: number): void {
-  if (!Number.isInteger(count) || count < 1 || count > 99)
-    throw new ArgumentError(`nodes must be an integer from 1 to 99, got ${count}`);
+function checkOptions({ http, grpc, password }: RedisOptions, host: string, nodeCount: number): void {
+  if (!Number.isInteger(nodeCount) || nodeCount < 1 || nodeCount > 99)
+    throw new ArgumentError(`nodes must be an integer from 1 to 99, got ${nodeCount}`);
   if (!isLoopback(host) && !password)
     throw new ArgumentError(`other machines can reach the host ${host}; set a password`);
   if ((http || grpc) && password !== undefined && !/^[!-~]+$/.test(password))

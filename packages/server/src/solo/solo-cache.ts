@@ -31,6 +31,7 @@ const watchBytes = 1_048_576;
  * both come from the same state machine.
  */
 export class SoloCache implements RespCache, RequestTarget {
+  /** Always false, because writes are applied synchronously. */
   readonly isWriting = false;
   readonly changes: ChangeFeed;
   readonly servers: () => readonly ServerInfo[];
@@ -38,7 +39,7 @@ export class SoloCache implements RespCache, RequestTarget {
   readonly #bounds: Bounds;
   readonly values: ValueReader = new ValueReader((options, read) => this.readStore(options, read), this);
   #machine: CacheStateMachine;
-  #index = 0;
+  #lastEntryIndex = 0;
   /** Pending read-modify-write tasks. They run at the end of this turn, or before the next write. */
   readonly #pendingTasks: (() => void)[] = [];
 
@@ -62,6 +63,7 @@ export class SoloCache implements RespCache, RequestTarget {
     const { revision } = this;
     this.#machine = newMachine(this.#bounds);
     this.#machine.continueAfter(revision);
+    // An empty entry gives the new state machine the current time and log index.
     this.#apply();
     this.#machine.onChange = this.changes.record;
     this.#machine.onLibraries = this.changes.recordLibraries;
@@ -114,6 +116,7 @@ export class SoloCache implements RespCache, RequestTarget {
     }
   }
 
+  /** Runs `compute` against the current data, and applies the write that it returns. A string means no write. */
   transact(compute: Transact): Promise<Reply | undefined> {
     return new Promise((resolve, reject) => {
       const run = async (): Promise<Reply | undefined> => {
@@ -123,7 +126,8 @@ export class SoloCache implements RespCache, RequestTarget {
         checkCommand(write, maxLimits);
         return this.#applyAt(stampMs, [write]);
       };
-      if (this.#pendingTasks.push(() => run().then(resolve, reject)) === 1) setImmediate(() => this.#runPendingTasks());
+      this.#pendingTasks.push(() => run().then(resolve, reject));
+      if (this.#pendingTasks.length === 1) setImmediate(() => this.#runPendingTasks());
     });
   }
 
@@ -162,18 +166,21 @@ export class SoloCache implements RespCache, RequestTarget {
 
   readonly #view: FindView = (key) => viewIn(this.store, key, this.#nowMs);
 
-  /** Applies commands as one log entry. An entry without commands only advances time, which expires keys. */
+  /**
+   * Applies commands as one log entry. Returns the first command's reply. An entry without commands has no reply: it
+   * only advances time, which expires keys.
+   */
   #apply(...commands: readonly Command[]): Reply {
     return this.#applyAt(Math.floor(this.nowMs()), commands);
   }
 
   #applyAt(stampMs: number, commands: readonly Command[]): Reply {
-    // Without replicas, reads need no log entry to affect eviction.
+    // Pass recent hits and misses to the eviction policy. Without replicas, they need not go through the log.
     const { store } = this;
     for (const key of store.takeTouched()) store.touch(key);
     store.resizeSmallQueue(store.takeMissedBytes());
     const data = encodeLogEntry({ stampMs, commands });
-    return this.#machine.apply({ data, index: ++this.#index, term: 1 })[0]!;
+    return this.#machine.apply({ data, index: ++this.#lastEntryIndex, term: 1 })[0]!;
   }
 
   #expire(): void {

@@ -35,27 +35,32 @@ export class ChangeFeed {
   readonly record = (change: Change): void => {
     // Watches cover only database 0.
     const isWatched = (change.database ?? databaseOf(change.key)) === 0;
-    // An old log may contain a key that is too long for the ring. In that case, watches are told that they missed
-    // changes.
-    const isMissing = change.kind === 'replaced' || change.key.length > maxLimits.maxKeyBytes;
-    if (isWatched && isMissing) this.#ring.restart(change.index);
+    // Watches are told that they missed changes if all entries were replaced, or if an old log contains a key that is
+    // too long for the ring.
+    const causesGap = change.kind === 'replaced' || change.key.length > maxLimits.maxKeyBytes;
+    if (isWatched && causesGap) this.#ring.restart(change.index);
     else if (isWatched) this.#ring.append(change);
     this.#notify(change);
+    this.#scheduleDispatch();
+  };
+
+  /** Wakes the watches once for all changes in this event loop turn. */
+  #scheduleDispatch(): void {
     if (this.#isDispatchScheduled || this.watches.size === 0) return;
-    // Wake the watches only once for all changes in this event loop turn.
     this.#isDispatchScheduled = true;
     setImmediate(() => {
       this.#isDispatchScheduled = false;
       if (this.#guard) this.#guard.run('watch', () => this.watches.dispatch());
       else this.watches.dispatch();
     });
-  };
+  }
 
   /**
    * Tells the listeners that any key may have changed unnoticed, because this node is no longer receiving the log.
    * Watches end instead (`WatchService`).
    */
   readonly interrupt = (): void => {
+    // This change belongs to no log entry, so its position and revision are 0.
     this.#notify({ index: 0, place: 0, kind: 'replaced', key: new Uint8Array(), revision: 0 });
   };
 

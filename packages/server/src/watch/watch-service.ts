@@ -33,10 +33,12 @@ export const progressIntervalMs = 2_000;
 /** Memory limit for the keys and prefixes of all watches, including a fixed overhead per watch. */
 const maxFilterBytes = hostLimits().tables.watchFilterBytes;
 const watchOverheadBytes = 1_024;
+const keyOverheadBytes = 200;
 /** Watches end after this many progress intervals without a leader, which is longer than an election takes. */
 const maxLeaderlessTicks = 2;
 
-const kinds: Readonly<Record<ChangeKind, WatchedKind>> = {
+/** The name under which clients see each kind of change. */
+const watchedKinds: Readonly<Record<ChangeKind, WatchedKind>> = {
   set: 'set',
   delete: 'delete',
   expire: 'touch',
@@ -77,10 +79,10 @@ export class WatchService {
     const { watches, cluster, waitUntilCaughtUp, appliedIndex } = this.#replica;
     this.#checkServing();
     await waitUntilCaughtUp('local');
-    const id = cluster();
-    if (id === undefined)
+    const clusterId = cluster();
+    if (clusterId === undefined)
       throw new DcacheError('not-ready', 'this node has not joined a cluster yet; try another node');
-    const position = from === undefined || from === '' ? undefined : parsePosition(from, id);
+    const position = from === undefined || from === '' ? undefined : parsePosition(from, clusterId);
     const isAhead = ({ index }: Position): boolean => index > Math.max(watches.position.index, appliedIndex());
     // The position may come from a node that is ahead of this one, but no node is ahead of the committed entries.
     if (position && isAhead(position)) {
@@ -96,7 +98,7 @@ export class WatchService {
         `watches already use ${this.#limit.bytes} of ${maxFilterBytes} bytes, and this watch would exceed the client's share`,
       );
     const watch = new OpenWatch(
-      id,
+      clusterId,
       (onReady) => watches.open(filter, position, onReady),
       () => {
         this.#limit.give(client, bytes);
@@ -137,8 +139,8 @@ export class OpenWatch {
   #error: DcacheError | undefined;
   #isClosed = false;
   #isUpdateDue = true;
-  #wake: (() => void) | undefined;
-  #abortSend: (() => void) | undefined;
+  #resumeRun: (() => void) | undefined;
+  #stopWaitingForSend: (() => void) | undefined;
 
   constructor(cluster: string, open: (onReady: () => void) => Watch, onClose: () => void) {
     this.#cluster = cluster;
@@ -156,31 +158,34 @@ export class OpenWatch {
       if (this.#error) throw this.#error;
       if (!hasMore && !this.#isUpdateDue) {
         await new Promise<void>((resolve) => {
-          this.#wake = resolve;
+          this.#resumeRun = resolve;
         });
         continue;
       }
       const batch = this.#watch.take();
       this.#isUpdateDue = false;
       hasMore = batch.hasMore;
-      // While skipping changes to other keys, send nothing. Report the position once that is done.
-      if (!hasMore || batch.changes.length > 0) await this.#awaitSent(send(this.#toUpdate(batch)));
-      // Lets other tasks run, even if this client is fast.
-      else await new Promise((resolve) => setImmediate(resolve));
+      if (hasMore && batch.changes.length === 0) {
+        // Send nothing while skipping changes to other keys, but let other tasks run.
+        await new Promise((resolve) => setImmediate(resolve));
+      } else {
+        await this.#awaitSent(send(this.#toUpdate(batch)));
+      }
     }
   }
 
   /** Wakes `run`, because there may be changes or it is time to report the position. */
   wake(): void {
     this.#isUpdateDue = true;
-    this.#wake?.();
-    this.#wake = undefined;
+    this.#resumeRun?.();
+    this.#resumeRun = undefined;
   }
 
-  fail(fault: DcacheError): void {
-    this.#error = fault;
+  /** Makes `run` reject with `error`. The caller of `run` must still close the watch. */
+  fail(error: DcacheError): void {
+    this.#error = error;
     this.wake();
-    this.#abortSend?.();
+    this.#stopWaitingForSend?.();
   }
 
   close(): void {
@@ -189,13 +194,13 @@ export class OpenWatch {
     this.#watch.close();
     this.#onClose();
     this.wake();
-    this.#abortSend?.();
+    this.#stopWaitingForSend?.();
   }
 
   /** Waits until the client accepts the message, or until the watch fails or closes. */
   #awaitSent(sending: Promise<void>): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#abortSend = resolve;
+      this.#stopWaitingForSend = resolve;
       sending.then(resolve, reject);
     });
   }
@@ -203,7 +208,7 @@ export class OpenWatch {
   #toUpdate({ changes, position, isCompacted }: ChangeBatch): WatchedNews {
     const events = changes.map(
       ({ kind, key, revision, index, place }): WatchedChange => ({
-        kind: kinds[kind],
+        kind: watchedKinds[kind],
         key,
         revision,
         position: formatPosition(this.#cluster, { index, count: place + 1 }),
@@ -213,10 +218,10 @@ export class OpenWatch {
   }
 }
 
-/** Estimates a watch's memory use, allowing 200 bytes of overhead per key. */
+/** Estimates a watch's memory use. */
 function bytesOf(filter: WatchFilter): number {
   if ('prefix' in filter) return filter.prefix.length + watchOverheadBytes;
-  return filter.keys.reduce((sum, key) => sum + key.length + 200, watchOverheadBytes);
+  return filter.keys.reduce((sum, key) => sum + key.length + keyOverheadBytes, watchOverheadBytes);
 }
 
 function stoppingError(): DcacheError {
