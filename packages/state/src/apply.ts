@@ -30,8 +30,10 @@ export type KeyWrite = SetCommand | DeleteCommand | UpdateCommand | SetManyComma
 
 const ok = (revision: number): Reply => ({ type: ReplyType.ok, revision });
 const notFound: Reply = { type: ReplyType.notFound, revision: 0 };
+/** The change details of a write that also sets a TTL. */
 const ttlDetails = { isTimed: true } as const;
 
+/** Applies a write if its condition holds, and reports the changes that it makes. */
 export function applyWrite(keyspace: Keyspace, command: KeyWrite): Reply {
   if (command.type === CommandType.setMany) return setMany(keyspace, command.sets);
   const { key } = command;
@@ -94,7 +96,10 @@ function set(keyspace: Keyspace, entry: EntryWrite): Reply {
   return ok(keyspace.revision);
 }
 
-/** Writes all entries or none. All conditions and the total size are checked before anything is written. */
+/**
+ * Writes all entries or none. All conditions and the total size are checked before anything is written. If one entry
+ * causes the failure, the reply's `count` is its index.
+ */
 function setMany(keyspace: Keyspace, sets: readonly EntryWrite[]): Reply {
   const { limiter } = keyspace;
   const tooLargeAt = limiter?.firstTooLarge(sets);
@@ -112,22 +117,26 @@ function setMany(keyspace: Keyspace, sets: readonly EntryWrite[]): Reply {
   return ok(keyspace.revision);
 }
 
+/** Updates a string value or an entry's expiry. `newTtlMs` is the TTL for a key that the update creates. */
 function updateValue(keyspace: Keyspace, key: Uint8Array, update: ValueUpdate, newTtlMs: number | undefined): Reply {
   const { entries, stampMs } = keyspace;
   const entry = isOverwrite(update) ? undefined : entries.borrow(key);
-  const outcome = applyUpdate(entry, update, stampMs, newTtlMs === undefined ? 0 : expiresAfter(stampMs, newTtlMs));
+  const newExpiresAtMs = newTtlMs === undefined ? 0 : expiresAfter(stampMs, newTtlMs);
+  const outcome = applyUpdate(entry, update, stampMs, newExpiresAtMs);
   if ('refusal' in outcome) return outcome.refusal;
   if ('write' in outcome) {
     const result = keyspace.put(key, outcome.write);
     if (result !== 'stored') return toRefusal(result);
     const { expiresAtMs } = outcome.write;
     const hasEventName = 'event' in update && update.event !== undefined;
+    // Report that a TTL was set, unless the update names its own event.
     const isTimed = !hasEventName && 'expiry' in update && update.expiry.ms !== 0 && expiresAtMs !== 0;
     keyspace.emitChange('set', key, ++keyspace.revision, { by: eventOf(update), isTimed });
     // The expiry time has already passed, so the store did not keep the entry.
     if (hasExpired(expiresAtMs, stampMs)) keyspace.emitChange('expired', key, keyspace.revision);
     return okWith(keyspace.revision, outcome.replyFields);
   }
+  // Only the expiry changes. A time in the past deletes the entry, and 0 removes its TTL.
   const { expiresAtMs } = outcome;
   entries.expire(key, { revision: ++keyspace.revision, expiresAtMs });
   const kind = hasExpired(expiresAtMs, stampMs) ? 'delete' : 'expire';

@@ -38,18 +38,21 @@ export function keyCountOf(store: Store): number {
 /** Deletes the entries of one database or all databases. Keeps the function libraries. */
 export function clearDatabase(host: DatabaseHost, database?: number): Reply {
   const { store } = host;
-  const entries = database === undefined ? 0 : store.countOf(database).entries;
+  const entryCount = database === undefined ? 0 : store.countOf(database).entries;
   // Clearing the whole store is much faster, and is equivalent if all other databases are empty.
-  if (database === undefined || entries === keyCountOf(store)) {
+  if (database === undefined || entryCount === keyCountOf(store)) {
     const libraries = store.get(librariesKey)?.value;
     store.clear();
     if (libraries) restoreLibraries(store, libraries, host.revision + 1);
-  } else if (entries > 0) store.deleteGroup(database);
+  } else if (entryCount > 0) store.deleteGroup(database);
   host.emitChange('clear', noKey, ++host.revision, { database });
   return ok(host);
 }
 
-/** Exchanges the entries of two databases. */
+/**
+ * Exchanges the entries of two databases. With `checksKeys`, fails and returns the offending key if a key would be
+ * invalid in its new database.
+ */
 export function swapDatabases(host: DatabaseHost, { databases, checksKeys }: SwapCommand): Reply {
   const { store } = host;
   const [first, second] = databases;
@@ -71,12 +74,17 @@ export function swapDatabases(host: DatabaseHost, { databases, checksKeys }: Swa
     // Without `checksKeys`, a key can end up in a third database. Later writes in old logs depend on this behavior.
     return isKeyOf(database, key) ? keyIn(database, key) : key;
   });
+  // A key that ended up in a third database may collide with a key that was already there.
   if (invalidKey) store.deleteDuplicates((damage) => host.onWarning(damageMessage(damage)));
+  // Report the lower database, so that a swap with database 0 reaches the watches, which cover only that database.
   host.emitChange('replaced', noKey, ++host.revision, { database: Math.min(first, second) });
   return ok(host);
 }
 
-/** Whether moving a key into or out of database 0 would make it invalid. */
+/**
+ * Whether moving a key into or out of database 0 would make it invalid: it would be too long with a database prefix, or
+ * its own first bytes would be mistaken for such a prefix.
+ */
 function cannotBeSwapped(storedKey: Uint8Array): boolean {
   if (databaseOf(storedKey) === 0) return storedKey.length + databasePrefixBytes > maxLimits.maxKeyBytes;
   return !isKeyOf(0, keyWithoutDatabase(storedKey));

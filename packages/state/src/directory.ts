@@ -14,7 +14,7 @@ export function writeIdentity(writer: ByteWriter, identity: Identity): void {
   writer.u8(identityFormat).text(identity.name).text(identity.rpcAddr);
 }
 
-/** Reads the result of `writeIdentity`. Throws a `BytesError`. */
+/** Reads the result of `writeIdentity`. Throws a `BytesError` if it is malformed. */
 export function readIdentity(reader: ByteReader): Identity {
   const format = reader.u8();
   if (format !== identityFormat)
@@ -47,6 +47,7 @@ export class Directory {
     for (const id of this.#identities.keys()) if (!members.has(id)) this.#identities.delete(id);
   }
 
+  /** Encodes the directory for a snapshot. It is sorted by ID, so that all nodes produce the same bytes. */
   write(writer: ByteWriter): void {
     writer.varint(this.#identities.size);
     for (const [id, identity] of [...this.#identities].sort((a, b) => a[0] - b[0])) {
@@ -55,6 +56,7 @@ export class Directory {
     }
   }
 
+  /** Reads the result of `write`. */
   static read(reader: ByteReader): Directory {
     const directory = new Directory();
     for (const [id, identity] of reader.many(() => [reader.u64(), readIdentity(reader)] as const))

@@ -34,7 +34,7 @@ export function storedOf(found: Found): Stored {
   return { value, flags, expiresAtMs, revision, collection };
 }
 
-/** A collection entry. Reading `value` throws a type error, so value-only code never sees the internal encoding. */
+/** A collection entry. Reading `value` throws `wrongType()`, so value-only code never sees the internal encoding. */
 class FoundCollection implements Found {
   readonly collection: Collection;
   readonly revision: number;

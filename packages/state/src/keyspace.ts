@@ -51,7 +51,10 @@ export interface MemoryLimiter {
   reserveForMove(key: Uint8Array, to: Uint8Array, keepsSource: boolean): Reply | undefined;
   /** Returns the index of the first entry at which the cumulative size would overflow an empty cache, or -1. */
   firstTooLarge(sets: readonly EntryWrite[]): number;
-  /** Checks that all entries fit. On success, `put` is guaranteed to store each of them. */
+  /**
+   * Checks that all entries fit. On success, `put` is guaranteed to store each of them, and the caller must do so,
+   * because their old entries may have been deleted.
+   */
   reserveForAll(sets: readonly EntryWrite[]): Reply | undefined;
 }
 

@@ -8,20 +8,25 @@ import { BytesError, concatBytes } from '@dcache/base';
  *   | the store's bytes to the end, with their own checksums
  */
 
+/** The size of the length and the checksum that precede the header. */
 const preludeBytes = 8;
-const maxHeaderBytes = 0x1000_0000;
+const checksumOffset = 4;
+const maxHeaderBytes = 256 * 1_048_576;
 
 /** Creates the stream from a header and the chunks after it. */
 export function* writeSnapshotStream(header: Uint8Array, rest: Iterable<Uint8Array>): Generator<Uint8Array> {
   const prelude = new Uint8Array(preludeBytes);
   const view = new DataView(prelude.buffer);
   view.setUint32(0, header.length);
-  view.setUint32(4, crc32(header));
+  view.setUint32(checksumOffset, crc32(header));
   yield concatBytes([prelude, header]);
   yield* rest;
 }
 
-/** Passes the whole header to the first callback and all later bytes to the second. Throws a `BytesError`. */
+/**
+ * Passes the whole header to `onHeader`, and all later bytes to `onRest`. Throws a `BytesError` if the header is
+ * truncated or corrupt.
+ */
 export async function readSnapshotStream(
   chunks: AsyncIterable<Uint8Array>,
   onHeader: (header: Uint8Array) => void,
@@ -44,7 +49,7 @@ export async function readSnapshotStream(
     neededBytes = preludeBytes + readHeaderLength(bytes);
     if (bufferedBytes < neededBytes) continue;
     const header = bytes.subarray(preludeBytes, neededBytes);
-    if (crc32(header) !== new DataView(bytes.buffer).getUint32(4))
+    if (crc32(header) !== new DataView(bytes.buffer).getUint32(checksumOffset))
       throw new BytesError(`the snapshot's header of ${header.length} bytes does not match its checksum`);
     onHeader(header);
     if (bufferedBytes > neededBytes) onRest(bytes.subarray(neededBytes));

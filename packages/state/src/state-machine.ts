@@ -38,10 +38,12 @@ import { readSnapshotStream, writeSnapshotStream } from './snapshot-stream.js';
 
 /**
  * Format 2 adds idempotency keys, and format 3 adds the feature level. Format 3 is written only once the log uses a
- * feature that needs it, so that older nodes can read snapshots during an upgrade. Starting at `missesLevel`, the small
- * queue's size is stored after the level.
+ * feature that needs it, so that older nodes can read snapshots during an upgrade. Starting at `missesLevel`, the size
+ * of the eviction policy's small queue (S3-FIFO) is stored after the level.
  */
 const snapshotFormat = 3;
+/** The format that is written while the log is still at feature level 1. */
+const formatWithoutLevel = 2;
 
 /** The cache's limits. They are replicated through the log, so they are the same on all nodes. */
 export interface Bounds {
@@ -53,6 +55,7 @@ export interface Bounds {
 export type StampListener = (stampMs: number) => void;
 
 const ok = (revision: number): Reply => ({ type: ReplyType.ok, revision });
+/** Whether a write, or any write of a transaction, was rejected because the cache is full. */
 const isFull = ({ type, results }: Reply): boolean => type === ReplyType.full || results?.some(isFull) === true;
 const notFound: Reply = { type: ReplyType.notFound, revision: 0 };
 
@@ -195,12 +198,14 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     this.#content.onWarning = listener;
   }
 
+  /** Applies a log entry, and returns one reply for each of its commands. */
   apply(entry: { readonly data: Uint8Array; readonly index?: number; readonly term?: number }): readonly Reply[] {
     const { data, index = 0 } = entry;
     const { stampMs, commands } = decodeLogEntry(data, (command, fault) =>
       this.#content.onWarning(skippedWriteMessage(index, command, fault)),
     );
-    if (this.#content.begin(index, stampMs)) {
+    const hasTimeAdvanced = this.#content.begin(index, stampMs);
+    if (hasTimeAdvanced) {
       this.#idempotency.expire(stampMs);
       this.#onStamp(stampMs);
     }
@@ -212,6 +217,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     return replies;
   }
 
+  /** Updates the directory: records the identities of added nodes, and forgets former members. */
   applyMembership(change: ConfChangeV2, confState: ConfState): void {
     for (const memberChange of change.changes) {
       if (memberChange.type !== ConfChangeType.removeNode && change.context)
@@ -222,7 +228,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     );
   }
 
-  /** Looks up a key in the current state. */
+  /** Looks up a key in the current state, and records a miss if it is absent. */
   read(key: Uint8Array): Found | undefined {
     return this.#content.find(key);
   }
@@ -230,7 +236,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
   snapshot(): StateMachineSnapshot {
     const header = new ByteWriter();
     header
-      .u8(this.#content.level === 1 ? 2 : snapshotFormat)
+      .u8(this.#content.level === 1 ? formatWithoutLevel : snapshotFormat)
       .u64(this.#content.revision)
       .u64(this.#content.stampMs)
       .text(this.#content.eviction);
@@ -268,6 +274,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     }
   }
 
+  /** Decodes the snapshot's header, and then installs the snapshot. Nothing changes until the header is validated. */
   #restoreFrom(reader: ByteReader, restorer: StoreRestorer, index: number): void {
     const format = reader.u8();
     if (format < 1 || format > snapshotFormat)
@@ -325,6 +332,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     if (level >= missesLevel) writer.f64(this.store.extraSmallBytes);
   }
 
+  /** Applies a command, unless its session or idempotency key shows that it is a retry. */
   #applyOne(command: Command): Reply {
     const session = takesSession(command) ? command.session : undefined;
     if (session) return this.#sessions.once(session, this.#content.stampMs, () => this.#applyIdempotently(command));

@@ -45,7 +45,10 @@ const fullReply: Reply = { type: ReplyType.full, revision: 0, count: 0 };
  */
 export class StoreLimiter implements MemoryLimiter {
   readonly #host: LimiterHost;
-  /** Caches `isFilledByLibraries` at the start of the log entry, which saves a lookup on each write. */
+  /**
+   * Whether the function libraries left no room for other entries at the start of the log entry. Caching this saves a
+   * lookup on each write.
+   */
   wasFilledByLibraries = false;
   #bulkBytes = 0;
 
@@ -60,6 +63,7 @@ export class StoreLimiter implements MemoryLimiter {
     return bytes;
   }
 
+  /** Writes a value. While the store is full, removes expired entries and retries. */
   put(key: Uint8Array, content: EntryContent, revision: number): SetResult {
     for (;;) {
       const isFull = this.#isFilledByLibraries() && !isLibrariesKey(key);
@@ -105,10 +109,15 @@ export class StoreLimiter implements MemoryLimiter {
   }
 
   reserveForMove(key: Uint8Array, to: Uint8Array, keepsSource: boolean): Reply | undefined {
-    return this.#makeRoom(Math.max(0, to.length - key.length) + (keepsSource ? this.#host.store.sizeOf(key) : 0));
+    const keyGrowthBytes = Math.max(0, to.length - key.length);
+    const copyBytes = keepsSource ? this.#host.store.sizeOf(key) : 0;
+    return this.#makeRoom(keyGrowthBytes + copyBytes);
   }
 
-  /** Finds the first entry that does not fit with those before it, and so would evict them. */
+  /**
+   * Returns the index of the first entry whose key is too long, or that does not fit with those before it and so would
+   * evict them. Returns -1 if there is none.
+   */
   firstTooLarge(sets: readonly EntryWrite[]): number {
     let remainingBytes = this.#host.store.stats().maxBytes;
     return sets.findIndex((entry) => {
@@ -117,24 +126,30 @@ export class StoreLimiter implements MemoryLimiter {
     });
   }
 
+  /**
+   * Checks that all entries fit. In a cache that can become full, success also deletes the keys' old entries, so the
+   * caller must then write all of them.
+   */
   reserveForAll(sets: readonly EntryWrite[]): Reply | undefined {
     const { store, eviction } = this.#host;
     if (this.#isFilledByLibraries()) return fullReply;
     if (!canBeFull(eviction)) return undefined;
     const newBytes = sets.reduce((sum, entry) => sum + sizeOf(entry), 0);
     let oldBytes = 0;
-    for (const key of new TextMap(sets.map(({ key }) => [nameOf(key), key])).values()) oldBytes += store.keptBytes(key);
+    const distinctKeys = new TextMap(sets.map(({ key }) => [nameOf(key), key]));
+    // `keptBytes` is the memory that eviction cannot free.
+    for (const key of distinctKeys.values()) oldBytes += store.keptBytes(key);
     while (store.keptBytes() - oldBytes + newBytes > store.stats().maxBytes) if (!this.#expireMore()) return fullReply;
     // Delete all old entries first, because one value may need the memory that another frees.
     for (const { key } of sets) store.delete(key);
     return undefined;
   }
 
-  /** Evicts entries until `growth` more bytes fit. */
-  #makeRoom(growth: number): Reply | undefined {
-    if (growth > 0 && this.#isFilledByLibraries()) return toRefusal('full');
+  /** Evicts entries until `growthBytes` more bytes fit. Returns an error reply if they cannot. */
+  #makeRoom(growthBytes: number): Reply | undefined {
+    if (growthBytes > 0 && this.#isFilledByLibraries()) return toRefusal('full');
     for (;;) {
-      const result = this.#host.store.makeRoom(growth);
+      const result = this.#host.store.makeRoom(growthBytes);
       if (result === 'stored') return undefined;
       if (result !== 'full' || !this.#expireMore()) return toRefusal(result);
     }
@@ -162,6 +177,7 @@ function sizeOf({ key, value }: EntryWrite): number {
 function itemsAddedBy(store: Store, key: Uint8Array, operation: ItemsOperation): readonly Item[] {
   switch (operation.type) {
     case ItemsOperationType.put:
+      // The result of an increment is not known yet, so assume the longest possible value.
       return (operation.rules & PutRule.add) === 0
         ? operation.items
         : operation.items.map(({ member }) => item(member, longestInteger));

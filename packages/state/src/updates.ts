@@ -55,6 +55,8 @@ export function applyUpdate(
   newExpiresAtMs = 0,
 ): Outcome {
   const currentExpiresAtMs = entry?.expiresAtMs ?? newExpiresAtMs;
+  // A replacement with an `event` stores a value that was already computed. Without one, it returns the old value, so
+  // the entry must be a string.
   const acceptsAnyType =
     update.type === UpdateType.expire || (update.type === UpdateType.replace && update.event !== undefined);
   if (entry?.collection && !acceptsAnyType) return wrongType;
@@ -78,6 +80,7 @@ export function applyUpdate(
   }
 }
 
+/** Increments an integer value. A missing entry counts as 0. */
 function add(entry: Entry | undefined, amount: bigint, newExpiresAtMs: number): Outcome {
   const value = entry ? parseInteger(bareValue(entry)) : 0n;
   if (value === undefined) return notInteger;
@@ -113,6 +116,7 @@ function writeAt(
   return { write: withNewValue(entry, value, newExpiresAtMs), replyFields: { count: length } };
 }
 
+/** Changes an entry's expiry time if the condition `only` allows it. Otherwise, the reply's `count` is 0. */
 function expire(entry: Entry | undefined, expiresAtMs: number, only: ExpireOnly): Outcome {
   const unchanged: Outcome = { refusal: { type: ReplyType.ok, revision: entry?.revision ?? 0, count: 0 } };
   if (!entry) return { refusal: { type: ReplyType.notFound, revision: 0, count: 0 } };

@@ -23,7 +23,7 @@ const fullReply: Reply = { type: ReplyType.full, revision: 0 };
  * Applies all or none of a transaction's writes in a cache that can become full, because a partial transaction could
  * corrupt a job queue. As in Redis, only the first change can be rejected for lack of memory, and then every write gets
  * that reply. Later changes may exceed the limit, which blocks further growth until there is room again. Other errors,
- * such as a wrong type, affect only their own write.
+ * such as a wrong type, affect only their own write. With `mayExceed`, even the first change may exceed the limit.
  */
 export function applyAllOrNothing(
   host: TransactionHost,
@@ -33,12 +33,15 @@ export function applyAllOrNothing(
 ): readonly Reply[] {
   const { store } = host;
   const { maxBytes } = store.stats();
-  if (!mayExceed && store.keptBytes() > maxBytes && writes[0] && mayGrow(writes[0])) return writes.map(() => fullReply);
+  // `keptBytes` is the memory that eviction cannot free.
+  const isGrowthBlocked = !mayExceed && store.keptBytes() > maxBytes;
+  if (isGrowthBlocked && writes[0] && mayGrow(writes[0])) return writes.map(() => fullReply);
   const initialRevision = host.revision;
   const results: Reply[] = [];
   let isLimited = true;
   try {
     for (const write of writes) {
+      // A new revision means that a write has changed something. Lift the limit, so that the rest cannot be rejected.
       if (isLimited && (mayExceed || host.revision !== initialRevision)) {
         store.setMaxBytes(Number.MAX_SAFE_INTEGER);
         isLimited = false;

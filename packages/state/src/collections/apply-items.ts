@@ -43,15 +43,15 @@ export function updateItems(keyspace: Keyspace, key: Uint8Array, update: ItemsUp
     return wrongType;
   if (isDerivation(operation)) return storeDerived(keyspace, key, update, operation);
   const prepared = keyspace.takePrepared(key, update);
-  const revision = prepared && entries.peekMeta(key)?.revision;
+  const revisionBeforeReserve = prepared && entries.peekMeta(key)?.revision;
   const refusal = keyspace.limiter?.reserveForItems(key, update, prepared?.timed);
   // Making room may have evicted the collection, which invalidates the prepared result.
-  const isUsable = prepared && !refusal && entries.peekMeta(key)?.revision === revision;
-  if (prepared?.collection && !isUsable) entries.discard(prepared.collection);
+  const canUsePrepared = prepared && !refusal && entries.peekMeta(key)?.revision === revisionBeforeReserve;
+  if (prepared?.collection && !canUsePrepared) entries.discard(prepared.collection);
   if (refusal) return refusal;
-  const wasDeleted = replaces && entries.delete(key);
+  const wasDeleted = replaces ? entries.delete(key) : false;
   let outcome: ItemsOutcome;
-  if (isUsable) outcome = applyPrepared(keyspace, key, update, prepared);
+  if (canUsePrepared) outcome = applyPrepared(keyspace, key, update, prepared);
   else if (operation.type === ItemsOperationType.transfer) outcome = transfer(keyspace, key, update, operation);
   else
     outcome = edit(keyspace, key, update, (draft) =>
@@ -94,6 +94,7 @@ function storeDerived(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate, 
     return found && (found.collection ?? null);
   };
   const prepared = keyspace.takePrepared(key, update);
+  // A prepared result without a collection is a refusal.
   const derived =
     prepared?.collection ??
     prepared?.outcome ??
@@ -106,6 +107,7 @@ function storeDerived(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate, 
     return refusal;
   }
   const wasDeleted = entries.delete(key);
+  // An empty result creates no entry, so the key stays deleted.
   entries.assign(key, derived, { revision: keyspace.revision + 1, expiresAtMs: newEntryExpiryMs(keyspace, update) });
   if (count > 0) commitUpdate(keyspace, key, update);
   else if (wasDeleted) keyspace.emitChange('delete', key, ++keyspace.revision);
@@ -116,18 +118,22 @@ function newEntryExpiryMs({ stampMs }: Keyspace, { newTtlMs }: ItemsUpdate): num
   return newTtlMs === undefined ? 0 : expiresAfter(stampMs, newTtlMs);
 }
 
-/** Edits a key's collection. `revisionOffset` is 2 for the destination of a transfer, otherwise 1. */
+/**
+ * Edits a key's collection. If it changes, it gets the next revision. The destination of a transfer gets the one after
+ * that, because the source is written first. The caller must advance `keyspace.revision`.
+ */
 function edit(
   keyspace: Keyspace,
   key: Uint8Array,
   update: ItemsUpdate,
   change: (draft: CollectionDraft) => ItemsOutcome,
-  revisionOffset: 1 | 2 = 1,
+  role: 'source' | 'destination' = 'source',
 ): ItemsOutcome {
+  const revisionOffset = role === 'source' ? 1 : 2;
   let outcome: ItemsOutcome | undefined;
   const applyChange = (draft: CollectionDraft): boolean => {
     outcome = change(draft);
-    return 'isChanged' in outcome && (revisionOffset === 1 ? outcome.isChanged : outcome.isTargetChanged === true);
+    return 'isChanged' in outcome && (role === 'source' ? outcome.isChanged : outcome.isTargetChanged === true);
   };
   keyspace.entries.edit(
     key,
@@ -143,7 +149,7 @@ function transfer(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate, oper
   if (equalBytes(key, operation.to))
     return edit(keyspace, key, update, (draft) => applyTransfer(draft, draft, operation));
   return edit(keyspace, key, update, (source) =>
-    edit(keyspace, operation.to, update, (target) => applyTransfer(source, target, operation), 2),
+    edit(keyspace, operation.to, update, (target) => applyTransfer(source, target, operation), 'destination'),
   );
 }
 
@@ -159,10 +165,12 @@ export function moveEntry(
     return { type: ReplyType.preconditionFailed, revision: target.revision };
   const refusal = keyspace.limiter?.reserveForMove(key, to, keepsSource === true);
   if (refusal) return refusal;
+  // Look up the source only now, because making room may have evicted it.
   const meta = entries.peekMeta(key);
   if (!meta) return notFound;
   if (equalBytes(key, to)) return { type: ReplyType.ok, revision: meta.revision };
   keyspace.revision++;
+  // Redis calls a move within one database a rename.
   const isRename = databaseOf(key) === databaseOf(to);
   if (keepsSource) entries.copy(key, to, keyspace.revision);
   else {
@@ -183,6 +191,7 @@ function commitUpdate(
 ): void {
   const revision = ++keyspace.revision;
   const isAdding = operation.type === ItemsOperationType.put || operation.type === ItemsOperationType.insert;
+  // Adding cannot empty the collection, so no deletion can follow.
   if (isAdding) return keyspace.emitChange('set', key, revision, { by: event });
   if (operation.type !== ItemsOperationType.transfer) return reportItemEvents(keyspace, key, revision, event);
   const { to, from, at } = operation;
@@ -192,6 +201,7 @@ function commitUpdate(
     reportItemEvents(keyspace, key, revision, 'srem');
     if (isTargetChanged) reportItemEvents(keyspace, to, keyspace.revision, 'sadd');
   } else {
+    // For both `at` and `from`, 0 is the head of the list, and any other value is its tail.
     reportItemEvents(keyspace, to, keyspace.revision, at === 0 ? 'lpush' : 'rpush');
     reportItemEvents(keyspace, key, revision, from === 0 ? 'lpop' : 'rpop');
   }

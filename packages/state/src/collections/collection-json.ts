@@ -6,7 +6,8 @@ export const maxJsonBytes = 1_048_576;
 
 /**
  * Returns an entry as a plain value, for protocols without collections. A collection becomes JSON, and a large value is
- * copied with `lendBuffer`. Call in the same turn as the lookup, because both are valid only until the store changes.
+ * copied into a pooled buffer. Call this in the same event loop turn as the lookup, because `found` refers to the
+ * store's memory. Throws `too-large` for a collection above `maxJsonBytes`.
  */
 export function asValue(found: Found | undefined): Found | undefined {
   const collection = found?.collection;
@@ -55,8 +56,8 @@ function scoreJson(score: number): string {
 function streamEntryJson(member: Uint8Array, value: Uint8Array): string {
   const id = new DataView(member.buffer, member.byteOffset + 1, 16);
   const fields: string[] = [];
-  for (const reader = new ByteReader(value); reader.remaining > 0; )
-    fields.push(`${jsonString(reader.bytes())}:${jsonString(reader.bytes())}`);
+  const reader = new ByteReader(value);
+  while (reader.remaining > 0) fields.push(`${jsonString(reader.bytes())}:${jsonString(reader.bytes())}`);
   return `{"id":"${id.getBigUint64(0)}-${id.getBigUint64(8)}","fields":{${fields.join(',')}}}`;
 }
 

@@ -31,6 +31,7 @@ export function* deriveItemsInSteps(
   const sources = (isCombine ? operation.keys : [operation.from]).map(read);
   const isSort = operation.type === ItemsOperationType.sort;
   const allowedTypes = sourceTypesOf(operation, type);
+  // A missing key counts as an empty collection. A plain value (null) has no type, so it is rejected.
   if (!sources.every((candidate) => candidate === undefined || allowedTypes.includes(candidate?.type)))
     return wrongType;
   const collections = sources as readonly (Collection | undefined)[];
@@ -42,7 +43,9 @@ export function* deriveItemsInSteps(
   }
   if (!source) return store.newDraft(type);
   const { at, count, step } = limitRanks(selectedRanks(source, operation), operation);
-  return yield* store.parting(source, step === 1 ? at : at - count + 1, count);
+  // `parting` copies an ascending range of ranks, but a reverse selection starts at its highest rank.
+  const lowestRank = step === 1 ? at : at - count + 1;
+  return yield* store.parting(source, lowestRank, count);
 }
 
 /** Returns the collection types from which an operation can derive a collection of `type`. */

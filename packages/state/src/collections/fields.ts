@@ -16,6 +16,9 @@ import { expiresAfter } from '../keyspace.js';
 import { expiresAt, mayExpire } from '../updates.js';
 import { type FieldsOperation, type ItemsOutcome, itemsPerStep } from './items.js';
 
+/** The expiry time of a field that never expires. */
+const noExpiry = 0;
+
 type Expire = Extract<FieldsOperation, { readonly type: typeof ItemsOperationType.expire }>;
 type PutTimed = Exclude<FieldsOperation, Expire>;
 
@@ -40,8 +43,8 @@ export function* applyFieldsInSteps(
 /** Returns the Redis event name for an operation's effect on field expiry times. */
 export function effectOf({ expiry }: FieldsOperation, stampMs: number): 'hexpire' | 'hpersist' | 'hdel' {
   if (!expiry) return 'hexpire';
-  const atMs = expiresAt(expiry, 0, stampMs);
-  if (atMs === 0) return 'hpersist';
+  const atMs = expiresAt(expiry, noExpiry, stampMs);
+  if (atMs === noExpiry) return 'hpersist';
   return hasExpired(atMs, stampMs) ? 'hdel' : 'hexpire';
 }
 
@@ -62,7 +65,9 @@ export function withAbsoluteExpiry(update: ItemsUpdate, stampMs: number): ItemsU
 export function nextEffectMs(operation: FieldsOperation, stampMs: number): number {
   const futureOrInfinity = (atMs: number): number => (atMs > stampMs ? atMs : Number.POSITIVE_INFINITY);
   const { expiry } = operation;
-  if (expiry) return expiry.type === ExpiryType.after ? stampMs + 1 : futureOrInfinity(expiresAt(expiry, 0, stampMs));
+  // A relative TTL gives a different expiry time in every millisecond.
+  if (expiry)
+    return expiry.type === ExpiryType.after ? stampMs + 1 : futureOrInfinity(expiresAt(expiry, noExpiry, stampMs));
   // Without a common expiry, each item's score holds its own expiry time.
   return (operation as PutTimed).items.reduce(
     (minMs, item) => Math.min(minMs, futureOrInfinity(item.score)),
@@ -79,20 +84,26 @@ export function* timedFields(
   if (effectOf(operation, stampMs) !== 'hexpire') return [];
   if (operation.type === ItemsOperationType.putTimed) return operation.items.map(({ member }) => member);
   const fields: Uint8Array[] = [];
-  yield* visitInSteps(operation.members, (member) => hash?.has(member) && fields.push(member));
+  yield* visitInSteps(operation.members, (member) => {
+    if (hash?.has(member)) fields.push(member);
+  });
   return fields;
 }
 
-function* visitInSteps<T>(all: readonly T[], visit: (element: T, at: number) => unknown): Steps<void> {
+function* visitInSteps<T>(all: readonly T[], visit: (element: T, at: number) => void): Steps<void> {
   for (let at = 0; at < all.length; at++) {
     if (at > 0 && at % itemsPerStep === 0) yield;
     visit(all[at]!, at);
   }
 }
 
+/**
+ * Changes the expiry of existing fields. The reply has one `FieldOutcome` per field, or with `isReturned`, the fields
+ * as they were before.
+ */
 function* expire(draft: CollectionDraft, operation: Expire, stampMs: number): Steps<ItemsOutcome> {
   const { members, expiry, only, isReturned } = operation;
-  const found = isReturned ? yield* encodeFields(draft, members) : undefined;
+  const encodedFields = isReturned ? yield* encodeFields(draft, members) : undefined;
   const expireField = (member: Uint8Array): FieldOutcome => {
     if (!draft.has(member)) return FieldOutcome.missing;
     const oldAtMs = draft.expiryOf(member);
@@ -101,10 +112,12 @@ function* expire(draft: CollectionDraft, operation: Expire, stampMs: number): St
     return setFieldExpiry(draft, member, atMs, stampMs) ? FieldOutcome.changed : FieldOutcome.deleted;
   };
   const outcomes = new Uint8Array(members.length);
-  yield* visitInSteps(members, (member, at) => (outcomes[at] = expireField(member)));
+  yield* visitInSteps(members, (member, at) => {
+    outcomes[at] = expireField(member);
+  });
   return {
     isChanged: outcomes.includes(FieldOutcome.changed) || outcomes.includes(FieldOutcome.deleted),
-    replyFields: { value: found ?? outcomes },
+    replyFields: { value: encodedFields ?? outcomes },
     events: [effectOf(operation, stampMs)],
   };
 }
@@ -125,14 +138,20 @@ function* encodeFields(hash: Collection, fields: readonly Uint8Array[]): Steps<U
 /** Writes fields with their expiry times. Returns false and writes nothing if any field violates `rules`. */
 function* putTimed(draft: CollectionDraft, { items, rules, expiry }: PutTimed, stampMs: number): Steps<boolean> {
   let satisfiesRules = true;
-  if (rules !== 0)
-    yield* visitInSteps(items, ({ member }) => (satisfiesRules &&= draft.has(member) === (rules === PutRule.present)));
+  if (rules !== 0) {
+    // The rule is either that all fields exist, or that none does.
+    const mustExist = rules === PutRule.present;
+    yield* visitInSteps(items, ({ member }) => {
+      satisfiesRules &&= draft.has(member) === mustExist;
+    });
+  }
   if (!satisfiesRules) return false;
   yield* visitInSteps(items, (item) => {
-    const oldAtMs = expiry?.type === ExpiryType.keep ? draft.expiryOf(item.member) : 0;
+    const oldAtMs = expiry?.type === ExpiryType.keep ? draft.expiryOf(item.member) : noExpiry;
+    // Without a common expiry, the item's score holds its expiry time.
     const atMs = expiry ? expiresAt(expiry, oldAtMs, stampMs) : item.score;
     draft.put(item);
-    if (atMs !== 0) setFieldExpiry(draft, item.member, atMs, stampMs);
+    if (atMs !== noExpiry) setFieldExpiry(draft, item.member, atMs, stampMs);
   });
   return true;
 }

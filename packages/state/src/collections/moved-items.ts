@@ -3,7 +3,10 @@ import { ItemsOperationType, type ItemsUpdate } from '@dcache/protocol/commands'
 import type { Store } from '@dcache/store';
 import { ranksOf } from './items.js';
 
-/** The leader has updates precomputed (prepared) if they move more items than this, which takes a few milliseconds. */
+/**
+ * Moving this many items takes a few milliseconds. For a more expensive update, the leader first logs a `prepare`
+ * command, so that each node can precompute the result in steps.
+ */
 export const maxUnpreparedItems = 4_000;
 /** The threshold for items passed as arguments. It is higher because preparing writes them to the log twice. */
 const memberThreshold = 25_000;

@@ -34,6 +34,7 @@ class Preparation {
   readonly #store: Store;
   /** The keys that were read, with their revisions at that time. */
   readonly #readRevisions: (readonly [key: Uint8Array, revision: number | undefined])[] = [];
+  /** The source collections, which keep their contents until they are released, even if their keys change. */
   readonly #pinned: KeptCollection[] = [];
   readonly #steps: Steps<Prepared | undefined>;
   /** The collection that the steps change. */
@@ -79,6 +80,7 @@ class Preparation {
     );
   }
 
+  /** Runs all remaining steps, and returns the result. */
   finish(): Prepared | undefined {
     if (!this.isDone) this.#complete(finish(this.#steps));
     return this.#result;
@@ -94,6 +96,7 @@ class Preparation {
     for (const pinnedCollection of this.#pinned) pinnedCollection.release();
   }
 
+  /** Computes the result. Returns undefined if the key has another type, or if the operation cannot run in steps. */
   *#prepare(stampMs: number): Steps<Prepared | undefined> {
     const { key, update } = readCommand(new ByteReader(this.encodedCommand)) as PrepareCommand;
     const { collection: type, operation, replaces } = update;
@@ -105,6 +108,7 @@ class Preparation {
     const source = replaces ? undefined : this.#pin(key);
     if (source !== undefined && source?.type !== type) return undefined;
     if (!isGradual(operation) && !isFieldsOperation(operation)) return undefined;
+    // Work on a copy, so that the key's collection stays unchanged until the update is applied.
     const collection = this.#store.twin(source ?? this.#store.newDraft(type));
     this.#draft = collection;
     if (source?.expiring) this.#validUntilMs = source.firstExpiryMs;
@@ -121,7 +125,8 @@ class Preparation {
   #pin(key: Uint8Array): KeptCollection | null | undefined {
     const found = this.#store.borrow(key);
     this.#readRevisions.push([key, found?.revision]);
-    if (!found?.collection) return found && null;
+    if (!found) return undefined;
+    if (!found.collection) return null;
     const pinnedCollection = found.collection.keep();
     this.#pinned.push(pinnedCollection);
     return pinnedCollection;
@@ -138,6 +143,7 @@ export class Preparations {
   /** Called when a preparation is added, so that the owner can start calling `step`. */
   onBegin: () => void = () => {};
 
+  /** Adds a preparation. Does nothing if `maxPreparations` are still unfinished. */
   begin(store: Store, key: Uint8Array, update: ItemsUpdate, stampMs: number): void {
     if (this.#preparations.length >= maxPreparations) {
       // Rejected updates, such as those with a wrong type, leave unused results behind.

@@ -16,12 +16,12 @@ export function randomRanks(size: number, count: number, seed: number): Float64A
 /** Incremental version of `randomRanks`. */
 export function* randomRanksInSteps(size: number, count: number, seed: number): Steps<Float64Array> {
   if (count >= size) return Float64Array.from({ length: size }, (_, at) => at);
-  const next = mulberry32(seed);
+  const nextRandom = mulberry32(seed);
   const ranks = new Float64Array(count);
   if (count > size * minScanFraction) {
     // Selection sampling: Knuth, The Art of Computer Programming, 3.4.2, algorithm S.
-    for (let rank = 0, found = 0; found < count; rank++) {
-      if (next() * (size - rank) < count - found) ranks[found++] = rank;
+    for (let rank = 0, selectedCount = 0; selectedCount < count; rank++) {
+      if (nextRandom() * (size - rank) < count - selectedCount) ranks[selectedCount++] = rank;
       if (rank % stepRanks === 0) yield;
     }
     return ranks;
@@ -29,7 +29,7 @@ export function* randomRanksInSteps(size: number, count: number, seed: number): 
   // Floyd's algorithm: Bentley, Floyd, A Sample of Brilliance, 1987.
   const drawn = new Set<number>();
   for (let bound = size - count; bound < size; bound++) {
-    const rank = Math.floor(next() * (bound + 1));
+    const rank = Math.floor(nextRandom() * (bound + 1));
     drawn.add(drawn.has(rank) ? bound : rank);
   }
   return Float64Array.from(drawn).sort();

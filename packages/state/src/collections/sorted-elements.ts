@@ -47,13 +47,10 @@ export function* sortElementsInSteps(
   const isSet = collection?.type === CollectionType.set;
   let elements: readonly Uint8Array[] | undefined = yield* readElements(collection, isReverse && !isSet);
   if (order !== 'none') elements = yield* orderElements(elements, sorting, toNumber, weigh);
-  else if (isSet)
-    elements = yield* orderElements(
-      elements,
-      { ...sorting, order: 'text', isDescending: isReverse },
-      toNumber,
-      undefined,
-    );
+  else if (isSet) {
+    const textSorting: Sorting = { ...sorting, order: 'text', isDescending: isReverse };
+    elements = yield* orderElements(elements, textSorting, toNumber);
+  }
   const start = Math.max(0, offset);
   return elements?.slice(start, most < 0 ? undefined : start + most);
 }
@@ -72,11 +69,12 @@ function* readElements(collection: Collection | undefined, isReverse: boolean): 
   return elements;
 }
 
+/** Sorts elements by their weights, which default to the elements themselves. Undefined means an invalid number. */
 function* orderElements(
   elements: readonly Uint8Array[],
   { order, isDescending }: Sorting,
   toNumber: SortRules['toNumber'],
-  weigh: WeightOf | undefined,
+  weigh?: WeightOf,
 ): Steps<readonly Uint8Array[] | undefined> {
   const direction = isDescending ? -1 : 1;
   if (order === 'text') {
@@ -92,6 +90,7 @@ function* orderElements(
   const scores = new Float64Array(elements.length);
   for (let at = 0; at < elements.length; at++) {
     const weight = weigh ? weigh(elements[at]!) : elements[at];
+    // A missing or empty weight counts as 0.
     const score = weight?.length ? toNumber(Buffer.from(weight).toString('latin1')) : 0;
     if (score === undefined) return undefined;
     scores[at] = score;
@@ -120,7 +119,10 @@ function parseLogWeight(element: string): number | undefined {
   const [, sign, whole = '', fraction = '', power = '0'] =
     /^([+-]?)0x([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?$/i.exec(text) ?? [];
   if (whole.length + fraction.length === 0) return parseDouble(text);
+  // Each fraction digit is four bits.
   const value = Number(BigInt(`0x${whole}${fraction}`)) * 2 ** (Number(power) - 4 * fraction.length);
-  if (!Number.isFinite(value) || (value === 0 && /^0*[1-9a-df]/i.test(whole + fraction))) return undefined;
+  // This misses a mantissa whose first nonzero digit is `e`. Keep it that way, so that old logs replay identically.
+  const hasUnderflowed = value === 0 && /^0*[1-9a-df]/i.test(whole + fraction);
+  if (!Number.isFinite(value) || hasUnderflowed) return undefined;
   return sign === '-' ? -value : value;
 }

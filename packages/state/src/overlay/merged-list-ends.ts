@@ -8,7 +8,11 @@ const maxRemoved = 256;
 /** Counted for each pushed element in addition to its length, which also limits the number of elements. */
 const elementOverheadBytes = 64;
 
-const allRanks = { by: 'rank', from: 0, to: -1 } as const;
+/** The positions of a list's two ends. */
+const head = 0;
+const tail = -1;
+
+const allRanks = { by: 'rank', from: head, to: tail } as const;
 
 /**
  * Merges two consecutive pushes, or two consecutive pops, at the same end of a list. Returns undefined for other
@@ -24,7 +28,7 @@ export function mergeListUpdates(first: Update, next: Update): ItemsUpdate | und
 
 /**
  * Splits a move between lists into a push and a pop, in event order, so that each can be merged with adjacent writes.
- * Returns undefined for other updates.
+ * `element` is the element that was moved. Returns undefined for other updates.
  */
 export function splitListMove(
   key: Uint8Array,
@@ -36,21 +40,14 @@ export function splitListMove(
     return undefined;
   const { to, from, at } = operation;
   const push = { type: ItemsOperationType.insert, at, elements: [element] };
+  const pop = popOperation(1, from !== head);
   return [
-    [to, { type, collection, event: at === 0 ? 'lpush' : 'rpush', operation: push, replaces: false }],
-    [
-      key,
-      {
-        type,
-        collection,
-        event: from === 0 ? 'lpop' : 'rpop',
-        operation: popOperation(1, from !== 0),
-        replaces: false,
-      },
-    ],
+    [to, { type, collection, event: at === head ? 'lpush' : 'rpush', operation: push, replaces: false }],
+    [key, { type, collection, event: from === head ? 'lpop' : 'rpop', operation: pop, replaces: false }],
   ];
 }
 
+/** Builds an operation that pops up to `maxCount` elements from the head, or with `isReverse`, from the tail. */
 function popOperation(maxCount: number, isReverse: boolean): Cut {
   return {
     type: ItemsOperationType.cut,
@@ -62,6 +59,7 @@ function popOperation(maxCount: number, isReverse: boolean): Cut {
   };
 }
 
+/** Whether an update changes a list without replacing it or giving it a TTL. */
 function isPlainListUpdate(update: Update): update is ItemsUpdate {
   if (update.type !== UpdateType.items) return false;
   return update.collection === CollectionType.list && !update.replaces && update.newTtlMs === undefined;
@@ -73,13 +71,16 @@ function mergePushes(
 ): ItemsUpdate['operation'] | undefined {
   if (first.type !== ItemsOperationType.insert || next.type !== ItemsOperationType.insert) return undefined;
   const { type, at } = first;
-  // Position 0 is the list's head, and -1 is its tail.
-  if (next.at !== at || (at !== 0 && at !== -1)) return undefined;
+  if (next.at !== at || (at !== head && at !== tail)) return undefined;
   let bytes = 0;
   for (const { elements } of [first, next])
     for (const element of elements) bytes += element.length + elementOverheadBytes;
   if (bytes > maxBytes) return undefined;
-  return { type, at, elements: at === 0 ? next.elements.concat(first.elements) : first.elements.concat(next.elements) };
+  return {
+    type,
+    at,
+    elements: at === head ? next.elements.concat(first.elements) : first.elements.concat(next.elements),
+  };
 }
 
 function mergePops(first: ItemsUpdate, next: ItemsUpdate): ItemsUpdate['operation'] | undefined {
@@ -94,5 +95,5 @@ function mergePops(first: ItemsUpdate, next: ItemsUpdate): ItemsUpdate['operatio
 function popOf({ operation }: ItemsUpdate): Cut | undefined {
   if (operation.type !== ItemsOperationType.cut || operation.isOutside) return undefined;
   const { range } = operation;
-  return range.by === 'rank' && range.from === 0 && range.to === -1 ? operation : undefined;
+  return range.by === 'rank' && range.from === head && range.to === tail ? operation : undefined;
 }

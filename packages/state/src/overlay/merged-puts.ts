@@ -46,7 +46,8 @@ export class MergedPuts {
     const replacesMetadata =
       items[0]!.member === this.#items[0]!.member && this.update.collection === CollectionType.stream;
     if (replacesMetadata) this.#items[0] = items[0]!;
-    for (let at = Number(replacesMetadata); at < items.length; at++) this.#items.push(items[at]!);
+    const firstToAppend = replacesMetadata ? 1 : 0;
+    for (let at = firstToAppend; at < items.length; at++) this.#items.push(items[at]!);
     return true;
   }
 }

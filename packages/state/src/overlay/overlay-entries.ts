@@ -41,8 +41,9 @@ export type NeedsCheck = (key: Uint8Array, found: Found | undefined) => boolean;
 /** Counts the keys that an overlay has used. A script that rereads a forgotten absent key counts it again. */
 export interface UsedKeys {
   count: number;
+  /** The limit for `count`. */
   max: number;
-  /** Each stored key raises `max` by this much. */
+  /** Each accessed key that exists in the store raises `max` by this much. Nonzero only for scripts. */
   bonus: number;
   /** The total number of items in these keys' collections. `largest` is the size of the largest collection. */
   items: number;
@@ -93,6 +94,7 @@ export class OverlayEntries implements EntryTable {
   #forgottenCount = 0;
   readonly usedKeys: UsedKeys = { count: 0, max: maxKeys, bonus: 0, items: 0, largest: 0 };
   readonly clearedDatabases: Set<number> = new Set();
+  /** Increases with every change, so callers can tell whether a command changed anything. */
   changeCount = 0;
   /** Each change appends its key's name here. */
   changedNames: string[] = [];
@@ -102,6 +104,7 @@ export class OverlayEntries implements EntryTable {
   readonly #meter: OverlayMeter | undefined;
   readonly #needsCheck: NeedsCheck;
   #longKeyBytes = 0;
+  /** The argument and the result of the last `accessKey` call. */
   #lastKey: Uint8Array | undefined;
   #lastState: KeyState | undefined;
 
@@ -142,10 +145,13 @@ export class OverlayEntries implements EntryTable {
         this.#forgottenCount--;
         this.usedKeys.count--;
       }
-      if ((isWritten && (entry || !existed)) || name.length > maxHashedBytes) this.#retainedStates.set(name, state);
+      // The only write that a marker can represent is the deletion of a stored key.
+      const needsFullState = isWritten && (entry !== undefined || !existed);
+      if (needsFullState || name.length > maxHashedBytes) this.#retainedStates.set(name, state);
       else {
         if (isRemembered) this.#markers.set(name, isWritten ? 'deleted' : 'read');
         else this.#forget(name);
+        // Release the value's memory, and also the name's unless a marker holds it.
         this.#meter?.keep(-valueLength(entry) - (isRemembered ? 0 : name.length));
       }
     }
@@ -156,12 +162,13 @@ export class OverlayEntries implements EntryTable {
   /** Returns a key's state. The first access loads the key, counts it towards the limits, and may add a check. */
   accessKey(key: Uint8Array): KeyState {
     // A command often uses its key several times.
-    if (key !== this.#lastKey) this.#lastState = this.#read(key);
+    if (key !== this.#lastKey) this.#lastState = this.#loadState(key);
     this.#lastKey = key;
     const state = this.#lastState!;
     // Record the access for eviction if the first read did not, such as when GET follows EXISTS.
     if (state.needsTouch && this.#store.notesTouches) {
       state.needsTouch = false;
+      // This lookup is made only for its side effect.
       this.#store.view(key);
     }
     return state;
@@ -240,6 +247,7 @@ export class OverlayEntries implements EntryTable {
     return this.#store.parting(...args);
   }
 
+  /** Deletes all keys of a database. This supersedes earlier writes, so those keys no longer count as written. */
   clear(database: number): void {
     this.changeCount++;
     this.clearedDatabases.add(database);
@@ -251,9 +259,11 @@ export class OverlayEntries implements EntryTable {
     }
   }
 
+  /** Records an absent key whose state `shrink` has dropped. For scripts and long names, only a count is kept. */
   #forget(name: string): void {
     this.#absentNames ??= new Set();
-    if (this.usedKeys.bonus === 0 && name.length <= maxAbsentNameBytes) this.#absentNames.add(name);
+    const isScript = this.usedKeys.bonus !== 0;
+    if (!isScript && name.length <= maxAbsentNameBytes) this.#absentNames.add(name);
     else this.#forgottenCount++;
   }
 
@@ -295,7 +305,7 @@ export class OverlayEntries implements EntryTable {
   }
 
   /** Returns a key's state, loading it on first use. Keys in a cleared database need no revision check. */
-  #read(key: Uint8Array): KeyState {
+  #loadState(key: Uint8Array): KeyState {
     const name = nameOf(key);
     const cachedState = this.#cachedState(name);
     if (cachedState) return cachedState;
@@ -303,6 +313,7 @@ export class OverlayEntries implements EntryTable {
     const isWritten = marker === 'deleted';
     const isCleared = this.clearedDatabases.size > 0 && this.clearedDatabases.has(databaseOf(key));
     const found = isCleared || isWritten ? undefined : this.#find(key);
+    // A key with a marker was already counted, and checked if necessary, on its first access.
     if (!marker && !this.#absentNames?.has(name)) this.#countKey(key, found);
     const hasCheck = !marker && !isCleared && this.#needsCheck(key, found);
     if (hasCheck)
@@ -325,7 +336,10 @@ export class OverlayEntries implements EntryTable {
     this.#setEntry(state, content, draft, draft);
   }
 
-  /** Records a key's new content, or its deletion, for later commands to read. */
+  /**
+   * Records a key's new content, or its deletion, for later commands to read. `draft` is the same object as
+   * `collection` if that is a private copy, and undefined otherwise.
+   */
   #setEntry(
     state: KeyState,
     content: EntryContent | undefined,
@@ -347,6 +361,7 @@ export class OverlayEntries implements EntryTable {
   }
 }
 
+/** Rebuilds the state of a key that `shrink` reduced to a `deleted` marker. */
 function deletedState(name: string): KeyState {
   const key = Buffer.from(name, 'latin1');
   return {

@@ -61,7 +61,8 @@ export class PendingWrites {
   }
 
   delete(name: string, key: Uint8Array): void {
-    // Compact deletes are not tracked in `#byKey`, so a later write does not replace them. This happens once per key.
+    // In a large transaction, save memory by using a compact delete for a key without earlier writes. It is not tracked
+    // in `#byKey`, so a later write follows it instead of superseding it.
     if (this.#writes.length >= manyWrites && !this.#byKey.has(name)) this.#writes.push(new CompactDelete(name));
     else this.#add(this.#supersede(name), { type: CommandType.delete, key });
   }
@@ -73,6 +74,7 @@ export class PendingWrites {
       return this.#add(this.#supersede(name), { type: CommandType.update, key, update });
     }
     const keyWrites = this.#supersede(name);
+    // A TTL would count from the log entry's timestamp, so set the absolute expiry time in a second write.
     this.#add(keyWrites, { type: CommandType.set, key, value, ttlMs: noTtl, flags });
     if (expiresAtMs !== 0) this.#add(keyWrites, { type: CommandType.update, key, update: expireUpdate(expiresAtMs) });
   }
@@ -85,7 +87,7 @@ export class PendingWrites {
 
   /** Adds a partial change, or writes the whole new value (`result`) if that is cheaper. */
   patchValue(name: string, key: Uint8Array, update: ValueUpdate, result: EntryContent): void {
-    const { positions, isWhole } = this.#writesOf(name);
+    const { positions, isWhole } = this.#getOrCreateWrites(name);
     // Replace a large value only once its partial changes cost about as much as rewriting it.
     const isCheaperToReplace = result.large
       ? positions.length >= Math.max(maxPartialChanges, result.large.length / partialChangeCostBytes)
@@ -96,9 +98,9 @@ export class PendingWrites {
 
   /** Adds an update, merging it with the key's previous write if possible. */
   update(name: string, key: Uint8Array, update: Update): void {
-    const keyWrites = this.#writesOf(name);
-    if (keyWrites.puts?.tryMerge(update) || (!this.#reportsEachWrite && this.#tryMergeWithLast(keyWrites, update)))
-      return;
+    const keyWrites = this.#getOrCreateWrites(name);
+    if (keyWrites.puts?.tryMerge(update)) return;
+    if (!this.#reportsEachWrite && this.#tryMergeWithLast(keyWrites, update)) return;
     keyWrites.puts = this.#reportsEachWrite ? undefined : MergedPuts.of(update);
     this.#add(keyWrites, { type: CommandType.update, key, update: keyWrites.puts?.update ?? update });
   }
@@ -118,7 +120,9 @@ export class PendingWrites {
   clear(database: number | undefined): void {
     for (const name of this.#byKey.keys()) {
       const key = Buffer.from(name, 'latin1');
-      if (database === undefined ? !isLibrariesKey(key) : databaseOf(key) === database) this.#supersede(name);
+      // The hidden entry for function libraries survives a clear.
+      const isCleared = database === undefined ? !isLibrariesKey(key) : databaseOf(key) === database;
+      if (isCleared) this.#supersede(name);
     }
     this.#writes.push(database === undefined ? { type: CommandType.clear } : { type: CommandType.flush, database });
   }
@@ -140,11 +144,15 @@ export class PendingWrites {
     else keyWrites.positions.push(position);
   }
 
-  /** Drops a key's pending writes, because the next write replaces the whole key. */
+  /**
+   * Drops a key's pending writes, because the next write replaces the whole key. While `#supersededBudget` lasts, they
+   * stay in the transaction, so that they still produce keyspace notifications.
+   */
   #supersede(name: string): KeyWrites {
-    const keyWrites = this.#writesOf(name);
+    const keyWrites = this.#getOrCreateWrites(name);
     for (const position of keyWrites.positions) {
       assert(this.#writes[position] !== undefined, 'a key refers to a write that was already replaced');
+      // Without a budget, the write is always dropped, so skip measuring it.
       const bytes = this.#supersededBudget === 0 ? 0 : commandBytes(this.#writes[position]!);
       if (bytes < this.#supersededBudget) this.#supersededBudget -= bytes;
       else this.#writes[position] = undefined;
@@ -155,7 +163,7 @@ export class PendingWrites {
     return keyWrites;
   }
 
-  #writesOf(name: string): KeyWrites {
+  #getOrCreateWrites(name: string): KeyWrites {
     let keyWrites = this.#byKey.get(name);
     if (!keyWrites) {
       keyWrites = { positions: [], isWhole: false, puts: undefined };

@@ -24,6 +24,7 @@ interface StoredReply {
   /** The hash of the request that used the key, as a Latin-1 string. */
   readonly fingerprint: string;
   readonly reply: Reply;
+  /** The log time of the key's first use. */
   readonly atMs: number;
 }
 
@@ -94,7 +95,9 @@ export class IdempotencyTable {
   /** Deletes the oldest key if it has reached the minimum age. Returns whether it did. */
   #makeRoom(nowMs: number): boolean {
     const [oldest] = this.#keys.fromOldest();
-    if (!oldest || nowMs - oldest[1].atMs < idempotencyMinAgeMs) return false;
-    return this.#keys.delete(oldest[0]);
+    if (!oldest) return false;
+    const [key, { atMs }] = oldest;
+    if (nowMs - atMs < idempotencyMinAgeMs) return false;
+    return this.#keys.delete(key);
   }
 }

@@ -6,6 +6,10 @@ const revisionOffset = 1;
 const positionOffset = 2;
 
 const initialSlots = 16;
+/** The ring shrinks to a quarter of its size once fewer than one in this many slots are used. */
+const shrinkRatio = 16;
+/** A collision grows the ring only if at least one in this many slots is used. */
+const growRatio = 4;
 
 export interface StoredReply {
   readonly sequence: number;
@@ -20,7 +24,7 @@ export interface StoredReply {
  * allocation and garbage collection. All other replies go in a `Map`.
  */
 export class SessionReplies {
-  /** A slot whose position is 0 is free. */
+  /** Allocated on first use. A slot whose position is 0 is free. */
   #ring = new Float64Array(0);
   #slotCount = 0;
   /** Number of used slots. */
@@ -52,7 +56,8 @@ export class SessionReplies {
     this.#ring[at + positionOffset] = 0;
     this.#usedSlots--;
     // Shrink a ring that is almost empty.
-    if (this.#slotCount > initialSlots && this.#usedSlots * 16 < this.#slotCount) this.#resize(this.#slotCount / 4);
+    if (this.#slotCount > initialSlots && this.#usedSlots * shrinkRatio < this.#slotCount)
+      this.#resize(this.#slotCount / 4);
   }
 
   /** Returns all replies in the order in which they were added. */
@@ -73,28 +78,30 @@ export class SessionReplies {
 
   /** Returns the ring offset of the slot that holds `sequence`, or -1. */
   #find(sequence: number): number {
-    const at = this.#slotOf(sequence);
+    const at = this.#slotOffset(sequence);
     return this.#ring[at] === sequence && this.#ring[at + positionOffset]! > 0 ? at : -1;
   }
 
-  #slotOf(sequence: number): number {
+  /** Returns the ring offset for a sequence number. It is NaN until the ring is allocated, so reads give undefined. */
+  #slotOffset(sequence: number): number {
     return (sequence % this.#slotCount) * slotWidth;
   }
 
   #put(sequence: number, reply: Reply, position: number): void {
-    if (!isPlain(reply)) {
+    if (!isPlainOk(reply)) {
       this.#overflow.set(sequence, { sequence, reply, position });
       return;
     }
     // Grow the ring on a collision, unless it is mostly empty: growing does not help with sparse sequence numbers.
-    while (this.#ring[this.#slotOf(sequence) + positionOffset] !== 0) {
-      if (this.#usedSlots * 4 < this.#slotCount) {
+    // An unallocated ring also enters this loop, which allocates it.
+    while (this.#ring[this.#slotOffset(sequence) + positionOffset] !== 0) {
+      if (this.#usedSlots * growRatio < this.#slotCount) {
         this.#overflow.set(sequence, { sequence, reply, position });
         return;
       }
       this.#resize(Math.max(initialSlots, this.#slotCount * 2));
     }
-    const at = this.#slotOf(sequence);
+    const at = this.#slotOffset(sequence);
     this.#ring[at] = sequence;
     this.#ring[at + revisionOffset] = reply.revision;
     this.#ring[at + positionOffset] = position;
@@ -102,16 +109,20 @@ export class SessionReplies {
   }
 
   #resize(slots: number): void {
-    const old = this.#ring;
+    const oldRing = this.#ring;
     this.#ring = new Float64Array(slots * slotWidth);
     this.#slotCount = slots;
     this.#usedSlots = 0;
-    for (let at = 0; at < old.length; at += slotWidth)
-      if (old[at + positionOffset]! > 0)
-        this.#put(old[at]!, { type: ReplyType.ok, revision: old[at + revisionOffset]! }, old[at + positionOffset]!);
+    for (let at = 0; at < oldRing.length; at += slotWidth)
+      if (oldRing[at + positionOffset]! > 0)
+        this.#put(
+          oldRing[at]!,
+          { type: ReplyType.ok, revision: oldRing[at + revisionOffset]! },
+          oldRing[at + positionOffset]!,
+        );
   }
 }
 
-function isPlain({ type, count, value, results }: Reply): boolean {
+function isPlainOk({ type, count, value, results }: Reply): boolean {
   return type === ReplyType.ok && count === undefined && value === undefined && results === undefined;
 }

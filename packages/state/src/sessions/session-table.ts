@@ -17,6 +17,7 @@ const outOfOrder: Reply = { type: ReplyType.outOfOrder, revision: 0 };
 interface Session {
   readonly ttlMs: number;
   lastUsedMs: number;
+  /** The lowest sequence number whose reply the client may still need. Earlier replies have been deleted. */
   lowestUnanswered: number;
   readonly replies: SessionReplies;
   /** Size of the values in the replies, in bytes. */
@@ -47,6 +48,7 @@ export class SessionTable {
     this.#putLast(id, { ttlMs, lastUsedMs: nowMs, lowestUnanswered: 1, replies: new SessionReplies(), replyBytes: 0 });
   }
 
+  /** Deletes a session. Returns whether it existed. */
   close(id: number): boolean {
     const session = this.#sessions.get(id);
     if (session) this.#drop(id, session);
@@ -68,8 +70,10 @@ export class SessionTable {
     this.#forgetBelow(session, stamp.lowestUnanswered);
     const earlierReply = session.replies.get(stamp.sequence);
     if (earlierReply) return earlierReply;
+    // Reject a write whose reply was already deleted, or whose reply there is no room to store.
     if (stamp.sequence < session.lowestUnanswered || session.replies.size >= maxUnanswered)
       return { type: ReplyType.sessionExpired, revision: 0 };
+    // `stamp.after` names a write that must be applied first. If that write is missing or out of order, so is this one.
     const predecessorReply = stamp.after ? (session.replies.get(stamp.after) ?? outOfOrder) : undefined;
     // Store `outOfOrder` like any reply, so that no duplicate is applied later and the client can safely resubmit.
     const reply = predecessorReply?.type === ReplyType.outOfOrder ? outOfOrder : apply();
@@ -94,7 +98,10 @@ export class SessionTable {
     );
   }
 
-  /** Deletes sessions that have been idle for longer than their TTL. */
+  /**
+   * Deletes sessions that have been idle for longer than their TTL. Stops at the first live session, so one with a
+   * shorter TTL may remain. `once` therefore checks the TTL too.
+   */
   expire(nowMs: number): void {
     for (const [id, session] of this.#sessions.fromOldest()) {
       if (nowMs - session.lastUsedMs <= session.ttlMs) return;
@@ -170,13 +177,15 @@ export class SessionTable {
     if (lowest <= from) return;
     session.lowestUnanswered = lowest;
     const { replies } = session;
-    this.#replyCount -= replies.size;
+    const sizeBefore = replies.size;
+    // Walk whichever is shorter: the range of sequence numbers, or the stored replies.
     if (lowest - from <= replies.size)
       for (let sequence = from; sequence < lowest; sequence++) this.#forget(session, sequence);
     else for (const { sequence } of replies.all()) if (sequence < lowest) this.#forget(session, sequence);
-    this.#replyCount += replies.size;
+    this.#replyCount -= sizeBefore - replies.size;
   }
 
+  /** Deletes one reply and updates the byte totals. The caller updates `#replyCount`. */
   #forget(session: Session, sequence: number): void {
     if (session.replyBytes > 0) {
       const reply = session.replies.get(sequence);
