@@ -17,7 +17,7 @@ export const changeBugs = [
     edits: [
       [
         'isBefore(position, positionOf(change)))\n                return address;',
-        'isBefore(position, positionOf(change)))\n                return address === (this.#first + at) * this.#segmentBytes ? next : address;',
+        'isBefore(position, positionOf(change)))\n                return address === (this.#firstSegmentNumber + segmentIndex) * this.#segmentBytes ? next : address;',
       ],
     ],
   },

@@ -294,7 +294,7 @@ export const serverBugs = [
     story: 'the leader numbers a repeated request again',
     file: 'server/dist/messages/sequencer.js',
     simulation: 'pipelines',
-    edits: [['if (!isNew)', 'if (false)']],
+    edits: [['if (!isCertainlyNew)', 'if (false)']],
   },
   {
     name: 'new-leader-feels-alone',

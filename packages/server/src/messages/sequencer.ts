@@ -8,7 +8,7 @@ import { type Ack, BacklogState, FrameType, type Report, type Request, type Stre
  * all subscribers.
  */
 const maxCollectingTicks = 20;
-/** A sole voter waits less, because it has usually just demoted another voter that is unresponsive. */
+/** A sole voter waits less, because it has usually just decided to continue without the only other voter. */
 const maxSoleVoterTicks = 5;
 const noBytes = new Uint8Array();
 /** The `coveredIndex` argument for a batch that completes no log entry's messages. */
