@@ -87,6 +87,7 @@ export class Collections implements TreeMemory {
     return this.#open(this, this.#rootsPageOf, id, record, bytes, nowMs);
   }
 
+  /** An arrow function, so that `open` can pass it without allocating a closure. */
   readonly #rootsPageOf = (id: number): Uint32Array => this.#roots.read(id);
 
   /** Implements `open` for the live state and for views. `rootsPage` returns the page that holds an entry's roots. */
@@ -111,6 +112,7 @@ export class Collections implements TreeMemory {
     return new StoredCollection(trees, this.#itemsOf(tree, page, id, bytes, parts[0], ITEMS_PART), times, nowMs);
   }
 
+  /** Opens one part of an entry's value. `rootsPage` is required if that part is in trees. */
   #itemsOf(
     tree: Tree,
     rootsPage: Uint32Array | undefined,
@@ -149,23 +151,23 @@ export class Collections implements TreeMemory {
   *copyingRange(collection: StoredCollection, rank: number, count: number): Steps<StoredCollection> {
     const { items, type } = collection;
     if (items instanceof PackedItems || count < items.size * ITEM_COPY_FRACTION) {
-      const part = this.create(type);
+      const copy = this.create(type);
       for (let done = 0; done < count; done += STEP_ITEMS) {
-        for (const item of collection.range(rank + done, Math.min(STEP_ITEMS, count - done))) append(part, item);
+        for (const item of collection.range(rank + done, Math.min(STEP_ITEMS, count - done))) append(copy, item);
         yield;
       }
-      return part;
+      return copy;
     }
     // For a large range, copy the whole collection in constant time, and trim both ends. During tentative changes
     // (`PageMemory.attempt`), pages are not reference-counted, so the copy must be a draft.
-    const part = this.memory.isAttempting ? collection.draft() : this.clone(collection);
-    yield* part.removingAt(rank + count, part.size - rank - count);
-    yield* part.removingAt(0, rank);
-    return packIfSmall(part);
+    const copy = this.memory.isAttempting ? collection.draft() : this.clone(collection);
+    yield* copy.removingAt(rank + count, copy.size - rank - count);
+    yield* copy.removingAt(0, rank);
+    return packIfSmall(copy);
   }
 
   /**
-   * Returns a copy-on-write copy of a collection that belongs to no entry. It has its own `Tree` cursor, so it can be
+   * Returns a copy-on-write copy, which is not yet assigned to an entry. It has its own `Tree` cursor, so it can be
    * modified in steps.
    */
   clone({ items, type, times, nowMs }: StoredCollection): StoredCollection {
@@ -198,13 +200,13 @@ export class Collections implements TreeMemory {
   }
 
   /** Shares one entry's trees with another entry, in constant time. */
-  copy(from: number, to: number): void {
-    const page = this.#roots.read(from);
-    const items = this.#rootsIn(page, from, ITEMS_PART);
-    const times = this.#rootsIn(page, from, TIMES_PART);
+  copy(fromId: number, toId: number): void {
+    const page = this.#roots.read(fromId);
+    const items = this.#rootsIn(page, fromId, ITEMS_PART);
+    const times = this.#rootsIn(page, fromId, TIMES_PART);
     this.#share(items);
     this.#share(times);
-    this.setRoots(to, items, times);
+    this.setRoots(toId, items, times);
   }
 
   /** Deletes the trees of an entry, in constant time. */

@@ -72,7 +72,7 @@ const aggregates: Readonly<Record<Combining['aggregate'], (a: number, b: number)
   max: Math.max,
 };
 
-/** Collects the members of the result in the order of the sources. */
+/** Collects the members of the result in a new tree. They must be added in key order. */
 class ResultBuilder {
   readonly #trees: TreeMemory;
   readonly #type: CollectionType;
@@ -129,12 +129,12 @@ class ResultBuilder {
     const roots =
       this.#type === CollectionType.set
         ? { ordered: members, scores: 0 }
-        : { ordered: yield* this.#buildScoreTree(), scores: members };
+        : { ordered: yield* this.#buildOrderedTree(), scores: members };
     return new TreeItems(tree, this.#type, this.#header, roots);
   }
 
   /** Creates the tree that is ordered by scores, then by members. */
-  *#buildScoreTree(): Steps<number> {
+  *#buildOrderedTree(): Steps<number> {
     const { memory } = this.#trees;
     const scores = this.#scores.subarray(0, this.#count);
     const cursor = new Tree(memory);
@@ -164,6 +164,7 @@ class ResultBuilder {
   }
 }
 
+// Scratch space for encoding one score.
 const scoreKey = new ScoreKey();
 const scoreValue = new Uint8Array(8);
 
@@ -178,6 +179,7 @@ export function* combiningItems(
   const maxCount = how === 'union' ? sizes.reduce((sum, size) => sum + size, 0) : (sizes[0] ?? 0);
   const result = new ResultBuilder(trees, type, maxCount);
   const sources = operands.flatMap((items, at) => (items ? [new Source(trees, items, at, weights[at] ?? 1)] : []));
+  // A difference stays empty if its first operand is missing, and an intersection if any operand is missing.
   if (how === 'union') yield* unite(sources, result, aggregates[aggregate]);
   else if (how === 'difference' && operands[0]) yield* subtract(sources, result);
   else if (how === 'intersection' && sources.length === operands.length)
@@ -204,11 +206,10 @@ function* intersect(
   aggregate: (a: number, b: number) => number,
 ): Steps<void> {
   for (let count = 1; !smallest!.isDone; smallest!.step(), count++) {
-    if (others.every((other) => other.seek(smallest!.tree)))
-      result.add(
-        smallest!,
-        others.reduce((score, other) => aggregate(score, other.score), smallest!.score),
-      );
+    if (others.every((other) => other.seek(smallest!.tree))) {
+      const score = others.reduce((total, other) => aggregate(total, other.score), smallest!.score);
+      result.add(smallest!, score);
+    }
     if (count % STEP_ITEMS === 0) yield;
   }
 }
@@ -273,6 +274,7 @@ class Heap {
   }
 }
 
+/** The heap order. Ties go to the earlier operand, because floating-point sums depend on their order. */
 function isBefore(a: Source, b: Source): boolean {
   return (compareMembers(a, b) || a.operandIndex - b.operandIndex) < 0;
 }

@@ -18,6 +18,7 @@ const TIMES_IN_TREES = 0x4000;
 
 /** The size of the trailer after the second part: that part's length and the earliest expiry time. */
 export const TAIL_BYTES = 12;
+const TIME_BYTES = 8;
 
 /** The location of the items or the expiry times within an entry's value. */
 export interface Part {
@@ -55,7 +56,7 @@ export function hasFieldExpiry(flags: number): boolean {
 
 /** The earliest expiry time of a field in the value that ends at `end`, or Infinity. */
 export function firstFieldExpiryMs(flags: number, bytes: Uint8Array, end: number): number {
-  return hasFieldExpiry(flags) ? floatAt(bytes, end - 8) : Number.POSITIVE_INFINITY;
+  return hasFieldExpiry(flags) ? floatAt(bytes, end - TIME_BYTES) : Number.POSITIVE_INFINITY;
 }
 
 /** Locates the parts of the collection value that spans `at` to `end`. */
@@ -91,7 +92,7 @@ export function valueOfItems(type: CollectionType, { bytes, isInTrees }: Encoded
   return { value: bytes, flags: collectionFlags(type) | (isInTrees ? IN_TREES : 0) };
 }
 
-/** Appends the field expiry times to a hash's encoded value. */
+/** Appends the field expiry times to a hash's encoded value. `firstMs` is the earliest of them. */
 export function withFieldExpiry(items: EncodedValue, { bytes, isInTrees }: EncodedPart, firstMs: number): EncodedValue {
   const tailAt = items.value.length + bytes.length;
   const value = new Uint8Array(tailAt + TAIL_BYTES);
@@ -99,6 +100,6 @@ export function withFieldExpiry(items: EncodedValue, { bytes, isInTrees }: Encod
   value.set(bytes, items.value.length);
   const view = new DataView(value.buffer);
   view.setUint32(tailAt, bytes.length);
-  view.setFloat64(tailAt + 4, firstMs);
+  view.setFloat64(value.length - TIME_BYTES, firstMs);
   return { value, flags: items.flags | HAS_TIMES | (isInTrees ? TIMES_IN_TREES : 0) };
 }

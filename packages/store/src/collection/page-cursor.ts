@@ -13,7 +13,8 @@ const noBytes = new Uint8Array(0);
  * ```
  * page   header | items in any order | free space | slots in the order of the items, from the end
  * slot   head:u32 | position of the item:u16
- * item   2 * length of the key without its head + (1 if the value is long): varint | length of the value: varint | key | value
+ * item   2 * length of the key without its head + (1 if the value is long): varint |
+ *        length of the value: varint | key | value
  * ```
  *
  * A key consists of a 32-bit head followed by further bytes. A page's heads are stored together, so a search
@@ -84,16 +85,16 @@ export class PageCursor {
     const slot = this.#slot(index);
     this.#head = (halves[slot]! << 16) | halves[slot + 1]!;
     let at = this.base + halves[slot + 2]!;
-    let first = bytes[at++]!;
-    if (first >= 0x80) first = (first & 0x7f) | (bytes[at++]! << 7);
-    const keyBytes = first >>> 1;
+    let keyLengthAndFlag = bytes[at++]!;
+    if (keyLengthAndFlag >= 0x80) keyLengthAndFlag = (keyLengthAndFlag & 0x7f) | (bytes[at++]! << 7);
+    const keyBytes = keyLengthAndFlag >>> 1;
     let valueBytes = bytes[at++]!;
     if (valueBytes >= 0x80) valueBytes = (valueBytes & 0x7f) | (bytes[at++]! << 7);
     this.keyAt = at;
     this.keyBytes = keyBytes;
     this.valueAt = at + keyBytes;
     this.valueBytes = valueBytes;
-    this.isLong = (first & 1) === 1;
+    this.isLong = (keyLengthAndFlag & 1) === 1;
   }
 
   /**
@@ -102,12 +103,13 @@ export class PageCursor {
    */
   protected search(isLeaf: boolean, head: number, key: Uint8Array, keyBytes: number): number {
     const { halves } = this;
-    const first = this.#slot(0);
+    const firstSlot = this.#slot(0);
+    // The key of an inner page's first child is ignored.
     let low = isLeaf ? 0 : 1;
     let high = this.count;
     // Stream keys have no head and are usually appended, so try the last item first.
     for (let middle = head === 0 ? high - 1 : (low + high) >>> 1; low < high; middle = (low + high) >>> 1) {
-      const slot = first - middle * SLOT_WORDS;
+      const slot = firstSlot - middle * SLOT_WORDS;
       let order = halves[slot]! * 65_536 + halves[slot + 1]! - head;
       if (order === 0) {
         this.selectItem(middle);
@@ -147,16 +149,17 @@ export class PageCursor {
   ): void {
     const { bytes, halves, base } = this;
     const page = this.#pageWordAt;
-    const position = halves[page + USED]!;
+    const itemOffset = halves[page + USED]!;
     const count = halves[page + ITEMS]!;
     const slot = this.#slot(index);
-    const end = this.#slot(count);
-    if (slot - end > LOOP_WORDS) halves.copyWithin(end, end + SLOT_WORDS, slot + SLOT_WORDS);
-    else for (let i = end; i < slot; i++) halves[i] = halves[i + SLOT_WORDS]!;
+    const lastSlot = this.#slot(count);
+    // Slots grow downwards, so move the later slots down to make room for the new slot.
+    if (slot - lastSlot > LOOP_WORDS) halves.copyWithin(lastSlot, lastSlot + SLOT_WORDS, slot + SLOT_WORDS);
+    else for (let i = lastSlot; i < slot; i++) halves[i] = halves[i + SLOT_WORDS]!;
     halves[slot] = head >>> 16;
     halves[slot + 1] = head;
-    halves[slot + 2] = position;
-    let at = writeLength(bytes, writeLength(bytes, base + position, 2 * keyBytes + (isLong ? 1 : 0)), valueBytes);
+    halves[slot + 2] = itemOffset;
+    let at = writeLength(bytes, writeLength(bytes, base + itemOffset, 2 * keyBytes + (isLong ? 1 : 0)), valueBytes);
     copyBytes(key, keyAt, bytes, at, keyBytes);
     at += keyBytes;
     copyBytes(value, valueAt, bytes, at, valueBytes);
@@ -173,16 +176,16 @@ export class PageCursor {
     const count = halves[page + ITEMS]!;
     this.selectItem(index);
     const slot = this.#slot(index);
-    const position = halves[slot + 2]!;
+    const itemOffset = halves[slot + 2]!;
     const length = itemBytes(this.keyBytes, this.valueBytes) - 2 * SLOT_WORDS;
-    if (position + length < used) this.bytes.copyWithin(base + position, base + position + length, base + used);
-    const end = this.#slot(count - 1);
-    if (slot - end > LOOP_WORDS) halves.copyWithin(end + SLOT_WORDS, end, slot);
-    else for (let i = slot - 1; i >= end; i--) halves[i + SLOT_WORDS] = halves[i]!;
+    if (itemOffset + length < used) this.bytes.copyWithin(base + itemOffset, base + itemOffset + length, base + used);
+    const lastSlot = this.#slot(count - 1);
+    if (slot - lastSlot > LOOP_WORDS) halves.copyWithin(lastSlot + SLOT_WORDS, lastSlot, slot);
+    else for (let i = slot - 1; i >= lastSlot; i--) halves[i + SLOT_WORDS] = halves[i]!;
     // Subtract `length` from the offsets of the items that moved. The shift yields a mask of all ones for those items,
     // which avoids an unpredictable branch.
-    for (let i = this.#slot(0) + 2; i > end + SLOT_WORDS; i -= SLOT_WORDS)
-      halves[i]! -= length & ((position - halves[i]!) >> 31);
+    for (let i = this.#slot(0) + 2; i > lastSlot + SLOT_WORDS; i -= SLOT_WORDS)
+      halves[i]! -= length & ((itemOffset - halves[i]!) >> 31);
     halves[page + USED] = used - length;
     halves[page + ITEMS] = count - 1;
   }
@@ -203,16 +206,17 @@ export class PageCursor {
    * half a page.
    */
   protected splitPoint(index: number, bytes: number): readonly [cut: number, isRight: boolean] {
-    const half = (this.memory.pageBytes - PAGE_HEADER_BYTES - this.freeBytes + bytes) / 2;
+    const halfBytes = (this.memory.pageBytes - PAGE_HEADER_BYTES - this.freeBytes + bytes) / 2;
     let isRight = true;
     let keptCount = 0;
     // Assign items to the left page in order, including the new item, until it holds half of the bytes.
-    for (let left = 0; ; ) {
+    let leftBytes = 0;
+    for (;;) {
       const isNew = isRight && keptCount === index;
       if (!isNew) this.selectItem(keptCount);
       const size = isNew ? bytes : itemBytes(this.keyBytes, this.valueBytes);
-      if (left + size / 2 >= half) return [keptCount, isRight];
-      left += size;
+      if (leftBytes + size / 2 >= halfBytes) return [keptCount, isRight];
+      leftBytes += size;
       if (isNew) isRight = false;
       else keptCount++;
     }
@@ -233,6 +237,7 @@ export function uint32At(bytes: Uint8Array, at: number): number {
   return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0;
 }
 
+/** Writes a little-endian unsigned 32-bit integer. */
 export function writeUint32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at] = value;
   bytes[at + 1] = value >>> 8;
@@ -242,6 +247,7 @@ export function writeUint32(bytes: Uint8Array, at: number, value: number): void 
 
 /** Returns an item's size in a page, including its slot. */
 export function itemBytes(keyBytes: number, valueBytes: number): number {
+  // The key length is stored doubled, so its varint needs a second byte at 0x40 instead of 0x80.
   return 2 * SLOT_WORDS + (keyBytes < 0x40 ? 1 : 2) + (valueBytes < 0x80 ? 1 : 2) + keyBytes + valueBytes;
 }
 

@@ -16,6 +16,7 @@ export class ScoreKey {
   head = 0;
   rest = 0;
 
+  /** Encodes a score into `head` (the upper 32 bits) and `rest` (the lower 32 bits). */
   set(score: number): void {
     float[0] = score;
     const flip = words[1]! >= 0x8000_0000 ? 0xffff_ffff : 0;

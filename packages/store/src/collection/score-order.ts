@@ -10,6 +10,8 @@ const MIN_RADIX_SORTED = 4_096;
 const STEP_SCORES = 16_384;
 /** Runs of equal scores longer than this are sorted in steps. */
 const MANY_TIES = 2_048;
+/** The number of texts processed per step while breaking ties. */
+const STEP_TEXTS = 2_048;
 
 /** The number of text bytes packed into one number, in base 257. The digit 0 marks the end of the text. */
 const NUMBER_BYTES = 6;
@@ -62,15 +64,18 @@ function* sortByNumber(
   let next = new Uint32Array(scores.length);
   // Sort the 64-bit keys in four passes, starting with the least significant digit. `rests` holds the lower halves.
   for (const numbers of [rests, heads])
-    for (const shift of [0, DIGIT_BITS])
-      if (yield* sortByDigit(numbers, shift, order, next)) [order, next] = [next, order];
+    for (const shift of [0, DIGIT_BITS]) {
+      const isReordered = yield* sortByDigit(numbers, shift, order, next);
+      if (isReordered) [order, next] = [next, order];
+    }
   // The scores are now in order. Sort each run of equal scores.
-  for (let from = 0, to = 1, lastYieldAt = 0; from < order.length; from = to++) {
+  let lastYieldAt = 0;
+  for (let from = 0, to = 1; from < order.length; from = to++) {
     while (to < order.length && scores[order[to]!] === scores[order[from]!]) to++;
     const ties = order.subarray(from, to);
     if (ties.length > MANY_TIES) ties.set(yield* breakTies(ties));
     else if (ties.length > 1) ties.sort(compare);
-    if (to - lastYieldAt < MANY_TIES) continue;
+    if (to - lastYieldAt < STEP_TEXTS) continue;
     yield;
     lastYieldAt = to;
   }
@@ -89,20 +94,20 @@ function* sortByText(
   const first = emptyView();
   const text = emptyView();
   loadText(ties[0]!, first);
-  let common = first.end - first.start;
+  let prefixLength = first.end - first.start;
   for (let i = 1; i < ties.length; i++) {
     loadText(ties[i]!, text);
-    common = commonPrefixLength(first, text, common);
-    if (i % MANY_TIES === 0) yield;
+    prefixLength = commonPrefixLength(first, text, prefixLength);
+    if (i % STEP_TEXTS === 0) yield;
   }
   const numbers = new Float64Array(ties.length);
   for (let i = 0; i < ties.length; i++) {
     loadText(ties[i]!, text);
-    numbers[i] = packBytes(text, common);
-    if (i % MANY_TIES === 0) yield;
+    numbers[i] = packBytes(text, prefixLength);
+    if (i % STEP_TEXTS === 0) yield;
   }
-  const compareEqual = (a: number, b: number): number => compare(ties[a]!, ties[b]!);
-  const order = yield* sortByNumber(numbers, compareEqual, (rest) => mergeSort([...rest], compareEqual));
+  const compareTies = (a: number, b: number): number => compare(ties[a]!, ties[b]!);
+  const order = yield* sortByNumber(numbers, compareTies, (rest) => mergeSort([...rest], compareTies));
   return order.map((at) => ties[at]!);
 }
 
@@ -139,6 +144,7 @@ function packBytes({ bytes, start, end }: TextView, from: number): number {
  * Returns false, without filling `sorted`, if all numbers have the same digit.
  */
 function* sortByDigit(numbers: Uint32Array, shift: number, order: Uint32Array, sorted: Uint32Array): Steps<boolean> {
+  // Holds each digit's count at first, and then the end of its range in `sorted`.
   const ends = new Uint32Array(DIGITS);
   for (let i = 0; i < numbers.length; i++) {
     ends[(numbers[i]! >>> shift) & (DIGITS - 1)]!++;

@@ -25,8 +25,8 @@ export function* rebuildingScoresWithout(
   startRank: number,
   endRank: number,
 ): Steps<number> {
-  const sortKeyAt = (at: number): SortKey => {
-    tree.seekRank(ordered, at);
+  const sortKeyAt = (rank: number): SortKey => {
+    tree.seekRank(ordered, rank);
     const { head, bytes, keyAt, valueAt } = tree;
     return { score: scoreOf(head, bytes, keyAt), key: bytes.slice(keyAt + SCORE_REST_BYTES, valueAt) };
   };

@@ -95,10 +95,8 @@ export class TreeBuilder extends PageCursor {
   ): void {
     const page = this.#pages[level];
     if (page !== undefined) this.selectPage(page);
-    if (
-      page === undefined ||
-      this.freeBytes < itemBytes(keyBytes, valueBytes) + (level === LEAF_LEVEL ? this.#spareBytes : 0)
-    ) {
+    const spareBytes = level === LEAF_LEVEL ? this.#spareBytes : 0;
+    if (page === undefined || this.freeBytes < itemBytes(keyBytes, valueBytes) + spareBytes) {
       if (page !== undefined) this.#linkToParent(level);
       this.#pages[level] = this.memory.allocate(level);
       this.#itemCounts[level] = 0;

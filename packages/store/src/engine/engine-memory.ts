@@ -2,15 +2,15 @@ import { MIN_INDEX_BYTES } from '../sharing/shared-layout.js';
 import type { Engine } from './engine.js';
 
 /** Number of pages of deleted collections that `tidy` frees. This takes about a millisecond. */
-const IDLE_PAGES = 2_000;
+const PAGES_PER_TIDY = 2_000;
 /** Number of segments that `tidy` moves to another slab. Each takes about 0.1 ms. */
-const MOVED_SEGMENTS = 8;
+const SEGMENTS_PER_TIDY = 8;
 /** A rebuild must free at least this much. */
 const MIN_SAVED_BYTES = 1 << 20;
 /** Copying this many entries, or pages of collections, causes no noticeable pause. */
 const MAX_QUICK_COPIES = 1_000;
-/** Limits for a longer rebuild, which must free `savedBytes` for each entry that it copies. */
-const LONG_REBUILD = { entries: 20_000, liveBytes: 8 << 20, savedBytes: 1_024 };
+/** Limits for a longer rebuild, which must free enough memory to justify its pause. */
+const LONG_REBUILD = { maxCopies: 20_000, maxLiveBytes: 8 << 20, minSavedBytesPerCopy: 1_024 };
 /** For this many `tidy` calls after a rebuild (about a minute), only a sparse index justifies a long rebuild. */
 const COOLDOWN_CALLS = 600;
 
@@ -20,6 +20,7 @@ export function allocatedBytesOf(engine: Engine): number {
   return free + indexBytesOf(engine) + engine.arena.allocatedBytes + engine.collections.allocatedBytes;
 }
 
+/** Returns the memory of the index, which is everything except records, collections and free segments. */
 function indexBytesOf(engine: Engine): number {
   return (
     engine.entries.allocatedBytes +
@@ -37,9 +38,9 @@ function indexBytesOf(engine: Engine): number {
 
 /** Reclaims some unused memory. Records are compacted only if there have been no writes since the last call. */
 export function tidy(engine: Engine): void {
-  engine.collections.memory.compact(IDLE_PAGES);
+  engine.collections.memory.compact(PAGES_PER_TIDY);
   engine.arena.tidy();
-  for (const pool of engine.pools) pool.compact(MOVED_SEGMENTS);
+  for (const pool of engine.pools) pool.compact(SEGMENTS_PER_TIDY);
   engine.compactor.runIfIdle();
 }
 
@@ -58,8 +59,8 @@ export function isWorthRebuilding(engine: Engine, callsSinceRebuild: number): bo
   if (savedBytes <= MIN_SAVED_BYTES) return false;
   if (entries.count <= MAX_QUICK_COPIES) return true;
   const copyCount = entries.count + ghosts.size;
-  const isWithinLimits = copyCount <= LONG_REBUILD.entries && liveBytes <= LONG_REBUILD.liveBytes;
+  const isWithinLimits = copyCount <= LONG_REBUILD.maxCopies && liveBytes <= LONG_REBUILD.maxLiveBytes;
   // Soon after a rebuild, count only the index as savings. Otherwise, each burst of large values would cause a pause.
   const countedBytes = callsSinceRebuild < COOLDOWN_CALLS ? indexBytesOf(engine) - emptyIndexBytes : savedBytes;
-  return isWithinLimits && Math.min(savedBytes, countedBytes) >= copyCount * LONG_REBUILD.savedBytes;
+  return isWithinLimits && Math.min(savedBytes, countedBytes) >= copyCount * LONG_REBUILD.minSavedBytesPerCopy;
 }

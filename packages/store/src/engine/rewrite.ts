@@ -28,10 +28,10 @@ export function edit(
   assert(!collections.memory.isAttempting, 'an attempt cannot change entries');
   const hash = engine.hashOfKey(key);
   let id = engine.findOrExpire(key, hash);
-  const old = id === 0 ? undefined : engine.openCollection(id);
+  const existing = id === 0 ? undefined : engine.openCollection(id);
   // Opening the collection has loaded its entry into `engine.record`. Read the flags before `change` loads another.
   const entryOwnedTrees = id !== 0 && hasTrees(engine.record.flags);
-  const collection = old ?? collections.create(type);
+  const collection = existing ?? collections.create(type);
   if (!change(collection)) return;
   collection.pack();
   // `change` and `pack` may have replaced or freed the trees. Update the roots first, so that `remove` and `replace`
@@ -57,24 +57,24 @@ export function edit(
 
 /** Removes up to `maxCount` expired fields from the hash with the earliest field expiry. See `Store.expireFields`. */
 export function expireFields(engine: Engine, revision: number, maxCount: number): ExpiredFields | undefined {
-  const { first, firstMs } = engine.fieldExpiry;
+  const { first: id, firstMs } = engine.fieldExpiry;
   if (firstMs > engine.nowMs) return undefined;
-  const key = engine.keyView(first).slice();
-  if (engine.isExpired(first)) {
+  const key = engine.keyView(id).slice();
+  if (engine.isExpired(id)) {
     // The key or all of its fields have expired, so remove the whole hash. `hidden` counts its expired fields.
-    engine.expiredFields += engine.openCollection(first)!.hidden;
-    engine.remove(first, engine.hashOf(first));
+    engine.expiredFields += engine.openCollection(id)!.hidden;
+    engine.remove(id, engine.hashOf(id));
     engine.compactor.run();
     return { key, work: 1, isGone: true };
   }
-  let work = 0;
+  let removedCount = 0;
   const remove = (fields: StoredCollection): boolean => {
-    work = fields.removeExpired(maxCount);
+    removedCount = fields.removeExpired(maxCount);
     return true;
   };
   edit(engine, key, CollectionType.hash, revision, remove, /* newExpiresAtMs */ 0);
-  engine.expiredFields += work;
-  return { key, work, isGone: false };
+  engine.expiredFields += removedCount;
+  return { key, work: removedCount, isGone: false };
 }
 
 /** Stores a collection under a key that must not exist. The new entry takes ownership of its trees. */
@@ -94,7 +94,7 @@ export function assign(
   engine.compactor.run();
 }
 
-/** Removes the entries of a group. */
+/** Removes the entries of a key group, such as a Redis database. See `StoreOptions.groupOf`. */
 export function deleteGroup(engine: Engine, group: number): void {
   for (const id of idsOf(engine, (candidate) => candidate === group)) {
     engine.remove(id, engine.hashOf(id));
@@ -148,8 +148,8 @@ export function deleteDuplicates(engine: Engine, onDamage: DamageListener | unde
 export function move(engine: Engine, key: Uint8Array, to: Uint8Array, revision: number): void {
   const id = engine.find(key);
   const hash = engine.local.hash(to, 0, to.length);
-  const old = engine.lookUp(to, hash);
-  if (old !== 0) engine.remove(old, hash);
+  const replacedId = engine.lookUp(to, hash);
+  if (replacedId !== 0) engine.remove(replacedId, hash);
   rename(engine, id, to, revision);
   engine.compactor.run();
 }
@@ -157,8 +157,8 @@ export function move(engine: Engine, key: Uint8Array, to: Uint8Array, revision: 
 /** Copies an entry, replacing any entry at `to`. Ignores the limits. */
 export function copy(engine: Engine, key: Uint8Array, to: Uint8Array, revision: number): void {
   const hash = engine.local.hash(to, 0, to.length);
-  const old = engine.lookUp(to, hash);
-  if (old !== 0) engine.remove(old, hash);
+  const replacedId = engine.lookUp(to, hash);
+  if (replacedId !== 0) engine.remove(replacedId, hash);
   const id = engine.find(key);
   const bytes = engine.read(id);
   const { valueAt, end, flags } = engine.record;

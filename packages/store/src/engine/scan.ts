@@ -54,6 +54,7 @@ export function scanFrom(
 ): { readonly entries: readonly ScanEntry[]; readonly next: number } {
   const entries: ScanEntry[] = [];
   let previousHash = -1;
+  // The hash at which the next page starts, or 0 while this page has room.
   let next = 0;
   let otherGroupCount = 0;
   const visit = (hash: number, id: number): boolean => {
@@ -65,12 +66,12 @@ export function scanFrom(
     previousHash = hash;
     if (engine.isExpired(id)) return true;
     const bytes = engine.read(id);
-    const { keyAt, keyBytes } = engine.record;
+    const { keyAt, keyBytes, valueAt } = engine.record;
     if (group !== undefined && engine.local.groupOf(bytes, keyAt, keyBytes) !== group) {
       otherGroupCount++;
       return true;
     }
-    const key = bytes.slice(engine.record.keyAt, engine.record.valueAt);
+    const key = bytes.slice(keyAt, valueAt);
     const collection = engine.openCollection(id);
     const details = collection && { items: visibleRanks(collection).count };
     entries.push({ key, ...metaOf(engine, id), ...details });
@@ -81,11 +82,15 @@ export function scanFrom(
     return engine.record.keyBytes >= prefix!.length && equalAt(bytes, engine.record.keyAt, prefix!);
   };
   // Request slightly more IDs than the page needs, and increase the number if the page is still not full.
-  for (let hash = position, targetCount = 1.25 * limit + 16; hash < HASH_SPACE; targetCount *= 4) {
+  let targetCount = 1.25 * limit + 16;
+  let hash = position;
+  while (hash < HASH_SPACE) {
     hash = engine.table.walkShard(hash, /* fromId */ 0, visit, targetCount, prefix && hasPrefix);
     if (next !== 0) return { entries, next };
     // With a prefix, few keys may match, so end the page after one walk to limit the work.
+    // The remainder maps the end of the hash space to 0, which ends the scan.
     if (prefix) return { entries, next: hash % HASH_SPACE };
+    targetCount *= 4;
   }
   return { entries, next: 0 };
 }
@@ -116,7 +121,7 @@ function readCursor(engine: Engine, cursor: string | undefined, currentGeneratio
   return [hash, generation === currentGeneration ? id : 0];
 }
 
-/** Returns an entry's metadata. */
+/** Returns an entry's metadata. Sets `engine.record`. */
 export function metaOf(engine: Engine, id: number): EntryMeta {
   engine.read(id);
   const { flags, valueBytes } = engine.record;

@@ -39,6 +39,7 @@ export class AccessPeriods {
 
   noteAccess(id: number): void {
     if (id >= this.#periods.length) {
+      // Grow by a quarter plus a fixed amount, so that copies are rare.
       const old = this.#periods;
       this.#periods = new Uint8Array(id + (id >>> 2) + 1_024);
       this.#periods.set(old);

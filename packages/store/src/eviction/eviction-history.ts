@@ -86,14 +86,15 @@ export class EvictionHistory {
     const { maxBytes } = this.#host;
     this.#sampledMaxBytes = maxBytes;
     const isSmall = queue === Queue.small;
+    // One entry advances the clock by at most one turnover.
     const ticks = (TICKS_PER_TURNOVER * bytes) / Math.max(bytes, maxBytes);
     if (isSmall) this.smallClock += ticks;
     else this.mainClock += ticks;
     // Sample with a probability proportional to size, so that all large entries are included.
     if ((scramble(hash) >>> 0) * maxBytes > 2 ** 32 * MAX_RECORDS * bytes) return;
     this.#growIfNeeded();
-    const origin = isSmall ? (this.smallClock << TIME_SHIFT) | IS_SMALL : this.mainClock << TIME_SHIFT;
-    this.#put(hash, origin | sizeClassOf(bytes));
+    const timeAndQueue = isSmall ? (this.smallClock << TIME_SHIFT) | IS_SMALL : this.mainClock << TIME_SHIFT;
+    this.#put(hash, timeAndQueue | sizeClassOf(bytes));
   }
 
   /** Forgets any earlier eviction of a removed entry's key, because it is not the cause of later misses. */
@@ -144,7 +145,7 @@ export class EvictionHistory {
    * largest step, and outweigh the others.
    */
   noteAdjustment(bytes: number): void {
-    if (bytes * this.suggestedSign < 0) this.#updateImbalance(bytes > 0);
+    if (bytes * this.suggestedSign < 0) this.#updateImbalance(/* isSmall */ bytes > 0);
   }
 
   #updateImbalance(isSmall: boolean): void {
@@ -199,14 +200,16 @@ export class EvictionHistory {
     const oldestSmall = (this.smallClock - this.#maxAge(/* isSmall */ true)) | 0;
     const oldestMain = (this.mainClock - this.#maxAge(/* isSmall */ false)) | 0;
     let victimSlot = first;
+    // Lower than any age, because ages have 21 bits.
     let mostOverdue = -(2 ** 30);
     for (let at = first; at < first + BUCKET_WORDS; at += 2) {
-      const old = words[at + 1]!;
-      if (old === 0) {
+      const occupant = words[at + 1]!;
+      if (occupant === 0) {
         victimSlot = at;
         break;
       }
-      const overdue = (old & IS_COUNTED) !== 0 ? 0 : ageOf(old, (old & IS_SMALL) !== 0 ? oldestSmall : oldestMain);
+      const overdue =
+        (occupant & IS_COUNTED) !== 0 ? 0 : ageOf(occupant, (occupant & IS_SMALL) !== 0 ? oldestSmall : oldestMain);
       if (overdue <= mostOverdue) continue;
       mostOverdue = overdue;
       victimSlot = at;
@@ -220,10 +223,11 @@ export class EvictionHistory {
     const slots = SLOTS_PER_ENTRY * Math.min(this.#host.entries.count, MAX_RECORDS);
     const buckets = Math.max(MIN_BUCKETS, Math.floor((2 * slots) / BUCKET_WORDS));
     if (buckets < 1.25 * this.#buckets) return;
-    const old = this.#words;
+    const oldWords = this.#words;
     this.#words = new Int32Array(buckets * BUCKET_WORDS);
     this.#buckets = buckets;
-    for (let at = 0; at < old.length; at += 2) if (old[at + 1] !== 0) this.#put(old[at]!, old[at + 1]!);
+    for (let at = 0; at < oldWords.length; at += 2)
+      if (oldWords[at + 1] !== 0) this.#put(oldWords[at]!, oldWords[at + 1]!);
   }
 }
 
@@ -239,6 +243,7 @@ function sizeClassOf(bytes: number): number {
   return (shift << 3) | ((bytes >>> shift) & 7);
 }
 
+/** Decodes the result of `sizeClassOf`. */
 function bytesOf(sizeClass: number): number {
   return (8 | (sizeClass & 7)) * 2 ** (sizeClass >>> 3);
 }

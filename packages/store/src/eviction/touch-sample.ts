@@ -8,8 +8,8 @@ const SLOT_COUNT = 4096;
  * A sample of the entries that were read on this node and for which an access would change the replicated state. It has
  * a fixed size and is not replicated.
  *
- * A busy node reads more keys than it may report. Reads of recently moved entries therefore have their own table, so
- * that they cannot displace the reads that save an entry from eviction.
+ * A busy node reads more keys than it may report. Reads of recently accessed entries therefore have their own table,
+ * so that they cannot displace the reads that save an entry from eviction.
  */
 export class TouchSample {
   readonly #periods: AccessPeriods;
@@ -21,6 +21,7 @@ export class TouchSample {
     this.#periods = periods;
   }
 
+  /** Records a read of an entry. */
   note(id: number): void {
     if (this.#periods.isRecent(id)) this.#recent.note(id);
     else {
@@ -44,6 +45,7 @@ export class TouchSample {
 
 /** A set of ids in which each id has two candidate slots. If both are taken, the new id replaces another. */
 class IdTable {
+  /** 0 marks an empty slot. */
   readonly #ids: Uint32Array = new Uint32Array(SLOT_COUNT);
   #count = 0;
   /** The slot at which the next `take` resumes, so that every slot is eventually visited even with a small limit. */

@@ -7,6 +7,9 @@ const PAGE_IDS = 1 << PAGE_SHIFT;
 const NO_OFFSET = 0xffff_ffff;
 /** Maximum difference between the times in a compact page, in milliseconds: 24.8 days. */
 const MAX_SPAN_MS = 2 ** 31;
+const NEVER = Number.POSITIVE_INFINITY;
+/** The size of a compact page, which holds offsets. A page of absolute times is twice as large. */
+const COMPACT_PAGE_BYTES = 4 * PAGE_IDS;
 
 /** The expiry times for 1,024 IDs: `offsets` from `baseMs`, or `absolute` times if they are too far apart. */
 interface Page {
@@ -17,7 +20,7 @@ interface Page {
   /** The number of ids with an expiry time. */
   count: number;
   /** The epoch in which the page was allocated, which determines whether an open view sees it. */
-  birth: number;
+  birthEpoch: number;
 }
 
 /**
@@ -53,7 +56,7 @@ export class ExpiryTimes {
     const at = id & (PAGE_IDS - 1);
     const page = this.#ensureWritablePage(pageIndex, timeMs);
     const oldTimeMs = timeOf(page, at);
-    if (page.offsets !== undefined && timeMs !== Number.POSITIVE_INFINITY) {
+    if (page.offsets !== undefined && timeMs !== NEVER) {
       const offset = timeMs - page.baseMs;
       if (offset < 0 || offset >= NO_OFFSET) {
         // Clear the old time first, so that it does not count towards the page's new range.
@@ -61,10 +64,9 @@ export class ExpiryTimes {
         this.#widen(page, timeMs);
       }
     }
-    if (page.offsets !== undefined)
-      page.offsets[at] = timeMs === Number.POSITIVE_INFINITY ? NO_OFFSET : timeMs - page.baseMs;
+    if (page.offsets !== undefined) page.offsets[at] = timeMs === NEVER ? NO_OFFSET : timeMs - page.baseMs;
     else page.absolute![at] = timeMs;
-    page.count += Number(oldTimeMs === Number.POSITIVE_INFINITY) - Number(timeMs === Number.POSITIVE_INFINITY);
+    page.count += Number(oldTimeMs === NEVER) - Number(timeMs === NEVER);
     // Free an empty page, so that it is recreated in the compact format.
     if (page.count === 0 && page.absolute !== undefined) {
       this.#pages[pageIndex] = undefined;
@@ -83,29 +85,30 @@ export class ExpiryTimes {
   /** Returns a page that no view can see, copying or creating it if needed. A new page is centered on `timeMs`. */
   #ensureWritablePage(pageIndex: number, timeMs: number): Page {
     const page = this.#pages[pageIndex];
-    if (page !== undefined && page.birth > this.#epochs.newestView) return page;
+    if (page !== undefined && page.birthEpoch > this.#epochs.newestView) return page;
     while (this.#pages.length < pageIndex) this.#pages.push(undefined);
-    const birth = this.#epochs.current;
+    const birthEpoch = this.#epochs.current;
     const writablePage: Page = page
-      ? { ...page, birth }
-      : { baseMs: baseFor(timeMs, timeMs), offsets: undefined, absolute: undefined, count: 0, birth };
-    if (page?.absolute) writablePage.absolute = asTimes(this.#pool.copyAndRetire(asBlock(page.absolute), page.birth));
-    else if (page) writablePage.offsets = this.#pool.copyAndRetire(page.offsets!, page.birth);
+      ? { ...page, birthEpoch }
+      : { baseMs: baseFor(timeMs, timeMs), offsets: undefined, absolute: undefined, count: 0, birthEpoch };
+    if (page?.absolute)
+      writablePage.absolute = asTimes(this.#pool.copyAndRetire(asBlock(page.absolute), page.birthEpoch));
+    else if (page) writablePage.offsets = this.#pool.copyAndRetire(page.offsets!, page.birthEpoch);
     else writablePage.offsets = this.#pool.allocate(PAGE_IDS).fill(NO_OFFSET);
-    if (page === undefined) this.#allocatedBytes += PAGE_IDS * 4;
+    if (page === undefined) this.#allocatedBytes += COMPACT_PAGE_BYTES;
     this.#pages[pageIndex] = writablePage;
     return writablePage;
   }
 
   /** Rebases the page, or converts it to absolute times, so that it can store a time outside its current range. */
   #widen(page: Page, timeMs: number): void {
-    const absolute = new Float64Array(PAGE_IDS).fill(Number.POSITIVE_INFINITY);
+    const absolute = new Float64Array(PAGE_IDS).fill(NEVER);
     let min = timeMs;
     let max = timeMs;
     for (let at = 0; at < PAGE_IDS; at++) {
       const time = timeOf(page, at);
       absolute[at] = time;
-      if (time === Number.POSITIVE_INFINITY) continue;
+      if (time === NEVER) continue;
       min = Math.min(min, time);
       max = Math.max(max, time);
     }
@@ -114,19 +117,19 @@ export class ExpiryTimes {
       page.absolute.set(absolute);
       this.#pool.free(page.offsets!);
       page.offsets = undefined;
-      this.#allocatedBytes += PAGE_IDS * 4;
+      this.#allocatedBytes += COMPACT_PAGE_BYTES;
       return;
     }
     page.baseMs = baseFor(min, max);
     const offsets = page.offsets!;
     for (let at = 0; at < PAGE_IDS; at++)
-      offsets[at] = absolute[at] === Number.POSITIVE_INFINITY ? NO_OFFSET : absolute[at]! - page.baseMs;
+      offsets[at] = absolute[at] === NEVER ? NO_OFFSET : absolute[at]! - page.baseMs;
   }
 }
 
 /** The base that leaves equal space below and above the times. */
 function baseFor(minMs: number, maxMs: number): number {
-  if (minMs === Number.POSITIVE_INFINITY) return 0;
+  if (minMs === NEVER) return 0;
   return Math.max(0, minMs - Math.floor((NO_OFFSET - (maxMs - minMs)) / 2));
 }
 
@@ -140,8 +143,8 @@ function asBlock({ buffer, byteOffset }: Float64Array): Uint32Array {
 }
 
 function timeOf(page: Page | undefined, at: number): number {
-  if (page === undefined) return Number.POSITIVE_INFINITY;
+  if (page === undefined) return NEVER;
   if (page.offsets === undefined) return page.absolute![at]!;
   const offset = page.offsets[at]!;
-  return offset === NO_OFFSET ? Number.POSITIVE_INFINITY : page.baseMs + offset;
+  return offset === NO_OFFSET ? NEVER : page.baseMs + offset;
 }

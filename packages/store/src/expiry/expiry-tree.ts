@@ -134,18 +134,22 @@ export class ExpiryTree {
       if (oldTimeMs > winnerMs && challengerMs > winnerMs) return;
       const winners = level.winners[node >>> CHUNK_SHIFT]!;
       const winner = winners[at]!;
+      const hasBecomeEarlier = challenger === id && challengerMs < winnerMs;
       // If the changed entry was the winner and has not become earlier, any child may win, so compare them all.
-      if (winner === id && !(challenger === id && challengerMs < winnerMs)) {
-        challenger = height === 0 ? this.#bestId(node) : this.#bestNode(this.#levels[height - 1]!, node);
+      if (winner === id && !hasBecomeEarlier) {
+        challenger = height === 0 ? this.#winnerOfIds(node) : this.#winnerOfNodes(this.#levels[height - 1]!, node);
         challengerMs = challenger === 0 ? NEVER : this.#times.read(challenger);
-      } else if (winner !== id && winner !== 0 && !this.#goesFirst(challenger, challengerMs, winner, winnerMs)) return;
+      } else if (winner !== id && winner !== 0 && !this.#goesFirst(challenger, challengerMs, winner, winnerMs)) {
+        // Another entry remains the winner, so the higher levels do not change.
+        return;
+      }
       winners[at] = challenger;
       times[at] = challengerMs;
     }
   }
 
   /** Returns the earliest-expiring ID under a level 0 node, or 0 if there is none. */
-  #bestId(node: number): number {
+  #winnerOfIds(node: number): number {
     let best = 0;
     let bestMs = NEVER;
     const end = (node + 1) * FAN_OUT;
@@ -159,7 +163,7 @@ export class ExpiryTree {
   }
 
   /** Returns the earliest-expiring ID under a higher-level node, or 0 if there is none. */
-  #bestNode(below: Level, node: number): number {
+  #winnerOfNodes(below: Level, node: number): number {
     const from = (node * FAN_OUT) & (CHUNK_NODES - 1);
     const times = below.times[(node * FAN_OUT) >>> CHUNK_SHIFT]!;
     const winners = below.winners[(node * FAN_OUT) >>> CHUNK_SHIFT]!;
@@ -174,6 +178,7 @@ export class ExpiryTree {
     return best;
   }
 
+  /** Whether entry `a` expires before entry `b`, given their times. `#isBefore` breaks ties. */
   #goesFirst(a: number, aMs: number, b: number, bMs: number): boolean {
     return aMs < bMs || (aMs === bMs && a !== b && this.#isBefore(a, b));
   }

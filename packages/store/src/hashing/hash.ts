@@ -15,12 +15,13 @@ export function seededHash(seed: number): KeyHash {
     let v2 = 0x6c796765 ^ key0;
     let v3 = 0x74656462 ^ key1;
     const end = at + length;
-    const tail = end - (length & 3);
+    const tailAt = end - (length & 3);
     let word = 0;
-    for (; at <= tail; at += 4) {
-      if (at < tail) {
+    for (; at <= tailAt; at += 4) {
+      if (at < tailAt) {
         word = bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
       } else {
+        // The final word holds the length and the remaining 0 to 3 bytes.
         word = length << 24;
         for (let i = at; i < end; i++) word |= bytes[i]! << ((i - at) << 3);
       }

@@ -40,7 +40,7 @@ export class ContentHash {
    * A persistent iterator over `#unhashedIds`. Every ID that it has returned has left the set, and a new iterator would
    * have to skip their holes again.
    */
-  readonly #oldest = this.#unhashedIds.values();
+  readonly #unhashedIterator = this.#unhashedIds.values();
   readonly #record = new RecordView();
 
   constructor(source: Source) {
@@ -83,7 +83,7 @@ export class ContentHash {
 
   /** Hashes the record that has waited longest, caches its hash, and adds the entry to the sum. */
   #hashOldest(): void {
-    const id = this.#oldest.next().value!;
+    const id = this.#unhashedIterator.next().value!;
     const { arena, entries } = this.#source;
     const bytes = arena.bytes[entries.segment(id)]!;
     const at = entries.offset(id);

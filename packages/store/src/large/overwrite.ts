@@ -20,7 +20,10 @@ export function placeRecord(
   // To leave the value where it is, start the record so that its new header and key end at the old value's offset.
   const start = keepsValue ? old.valueAt + valueBytes - length : offset;
   const fitsExactly = start === offset && offset + length === old.end && !arena.isVisibleToView(segment);
-  if (fitsExactly || (keepsValue && arena.resize(segment, start, length))) {
+  // A large record has its own buffer, in which it may be able to grow or shrink.
+  let isInPlace = fitsExactly;
+  if (!isInPlace && keepsValue) isInPlace = arena.resize(segment, start, length);
+  if (isInPlace) {
     arena.segment = segment;
     arena.offset = start;
     return true;
@@ -30,8 +33,8 @@ export function placeRecord(
 }
 
 /**
- * Writes a record at the arena's current position. If `at` is `WHOLE_VALUE`, its value is `bytes`. Otherwise, it is the
- * old value from `source`, patched with `bytes` at offset `at`. Any gap is filled with zeros.
+ * Writes a record where `placeRecord` has placed it. If `at` is `WHOLE_VALUE`, its value is `bytes`. Otherwise, it is
+ * the old value from `source`, patched with `bytes` at offset `at`. Any gap is filled with zeros.
  */
 export function overwrite(
   arena: Arena,
@@ -45,6 +48,7 @@ export function overwrite(
   const target = arena.bytes[arena.segment]!;
   const valueAt = writeHead(target, arena.offset, key, patchedLength(old.valueBytes, bytes, at), flags);
   if (at === WHOLE_VALUE) return putBytes(target, valueAt, bytes);
+  // Copy the old value, unless it is already in the right place.
   if (target !== source || valueAt !== old.valueAt) copyBytes(source, old.valueAt, target, valueAt, old.valueBytes);
   target.fill(0, valueAt + old.valueBytes, valueAt + at);
   putBytes(target, valueAt + at, bytes);

@@ -33,10 +33,10 @@ export class IndexPool {
   #looseBytes = 0;
   #freeBytes = 0;
   /** The free runs, by their start and by their end. */
-  readonly #endOf = new Map<number, number>();
-  readonly #startOf = new Map<number, number>();
+  readonly #runEndByStart = new Map<number, number>();
+  readonly #runStartByEnd = new Map<number, number>();
   /** The start addresses of free runs, indexed by length. The set at `MAX_UNITS` also holds all longer runs. */
-  readonly #byLength: (Set<number> | undefined)[] = [];
+  readonly #runsByLength: (Set<number> | undefined)[] = [];
   /** Replaced blocks that an open snapshot view may still read, grouped by their range of epochs (see `Epochs`). */
   readonly #retired = new Map<string, Retired>();
 
@@ -56,8 +56,8 @@ export class IndexPool {
   allocate(words: number): Uint32Array {
     this.#reclaim();
     const units = Math.ceil((words * 4) / UNIT_BYTES);
-    for (let length = units; length < this.#byLength.length; length++) {
-      const start = this.#byLength[length]?.values().next().value;
+    for (let length = units; length < this.#runsByLength.length; length++) {
+      const start = this.#runsByLength[length]?.values().next().value;
       if (start === undefined) continue;
       const end = this.#removeRun(start);
       if (end > start + units) this.#addRun(start + units, end);
@@ -78,17 +78,19 @@ export class IndexPool {
 
   /** Frees a block that no view can see. */
   free(block: Uint32Array): void {
-    const slab = this.#slabs.indexOf(block.buffer as ArrayBuffer);
-    if (slab < 0) {
+    const slabIndex = this.#slabs.indexOf(block.buffer as ArrayBuffer);
+    if (slabIndex < 0) {
       this.#looseBytes -= block.byteLength;
       return;
     }
-    const start = slab * (this.#slabUnits + 1) + block.byteOffset / UNIT_BYTES;
+    const start = slabIndex * (this.#slabUnits + 1) + block.byteOffset / UNIT_BYTES;
     const end = start + Math.ceil(block.byteLength / UNIT_BYTES);
     // Merge the block with the free runs directly before and after it.
-    const before = this.#startOf.get(start);
-    if (before !== undefined) this.#removeRun(before);
-    this.#addRun(before ?? start, this.#endOf.has(end) ? this.#removeRun(end) : end);
+    const previousStart = this.#runStartByEnd.get(start);
+    if (previousStart !== undefined) this.#removeRun(previousStart);
+    let mergedEnd = end;
+    if (this.#runEndByStart.has(end)) mergedEnd = this.#removeRun(end);
+    this.#addRun(previousStart ?? start, mergedEnd);
   }
 
   /** Frees a block from the epoch `birth` after the views that see it have closed. */
@@ -127,19 +129,19 @@ export class IndexPool {
 
   #addRun(start: number, end: number): void {
     const length = Math.min(end - start, MAX_UNITS);
-    this.#endOf.set(start, end);
-    this.#startOf.set(end, start);
-    this.#byLength[length] ??= new Set();
-    this.#byLength[length].add(start);
+    this.#runEndByStart.set(start, end);
+    this.#runStartByEnd.set(end, start);
+    this.#runsByLength[length] ??= new Set();
+    this.#runsByLength[length].add(start);
     this.#freeBytes += (end - start) * UNIT_BYTES;
   }
 
   /** Removes a run from the free lists and returns its end address. */
   #removeRun(start: number): number {
-    const end = this.#endOf.get(start)!;
-    this.#endOf.delete(start);
-    this.#startOf.delete(end);
-    this.#byLength[Math.min(end - start, MAX_UNITS)]!.delete(start);
+    const end = this.#runEndByStart.get(start)!;
+    this.#runEndByStart.delete(start);
+    this.#runStartByEnd.delete(end);
+    this.#runsByLength[Math.min(end - start, MAX_UNITS)]!.delete(start);
     this.#freeBytes -= (end - start) * UNIT_BYTES;
     return end;
   }

@@ -10,15 +10,19 @@ const MAX_MAPPED = 16_384;
 /** A smaller mapping would waste much of its last page. */
 const MIN_MAPPED_BYTES = 65_536;
 
-type Resizable = new (bytes: number, options?: { readonly maxByteLength: number }) => ArrayBufferLike;
+type ResizableBufferClass = new (bytes: number, options?: { readonly maxByteLength: number }) => ArrayBufferLike;
 
 /**
  * Allocates a buffer, with its own memory mapping if it is large enough. `count` is the number of buffers that the
  * caller already has. An unshared mapped buffer is slower to access than an ordinary buffer.
  */
-export function allocateMapped(kind: Resizable, length: number, count: number): Uint8Array {
+export function allocateMapped(BufferClass: ResizableBufferClass, length: number, count: number): Uint8Array {
   const isMapped = count < MAX_MAPPED && length >= MIN_MAPPED_BYTES;
-  return new Uint8Array(isMapped ? new kind(length, { maxByteLength: length }) : new kind(length), 0, length);
+  return new Uint8Array(
+    isMapped ? new BufferClass(length, { maxByteLength: length }) : new BufferClass(length),
+    0,
+    length,
+  );
 }
 
 /** Immediately returns an unshared buffer's memory to the system. The buffer must not be used afterwards. */
@@ -58,25 +62,27 @@ export class DedicatedBuffers {
     const at = this.#spareBuffers.findLastIndex(
       (spare) => spare.bytes.length >= length && spare.touchedBytes <= MAX_REUSE_RATIO * length,
     );
-    if (at >= 0) return this.#remove(at);
+    if (at >= 0) return this.#takeSpare(at);
     return { bytes: allocateMapped(ArrayBuffer, length + Math.floor(length / 8), count), touchedBytes: 0 };
   }
 
-  /** Recycles a buffer, which must not be visible to any view. */
+  /** Recycles a buffer, which must not be visible to any open snapshot. */
   free(buffer: DedicatedBuffer): void {
     markReusable(buffer.bytes, buffer.touchedBytes);
-    while (this.#spareBytes >= MAX_SPARE_BYTES) this.#remove(0);
+    while (this.#spareBytes >= MAX_SPARE_BYTES) this.#takeSpare(0);
     this.#spareBuffers.push(buffer);
     this.#spareBytes += buffer.touchedBytes;
   }
 
   /** Returns the spare buffers to the system, unless they are in demand. Call it between operations. */
   tidy(): void {
-    while (!this.#hasAllocatedSinceTidy && this.#spareBuffers.length > 0) unmap(this.#remove(0).bytes);
+    if (!this.#hasAllocatedSinceTidy) {
+      while (this.#spareBuffers.length > 0) unmap(this.#takeSpare(0).bytes);
+    }
     this.#hasAllocatedSinceTidy = false;
   }
 
-  #remove(at: number): DedicatedBuffer {
+  #takeSpare(at: number): DedicatedBuffer {
     const buffer = this.#spareBuffers.splice(at, 1)[0]!;
     this.#spareBytes -= buffer.touchedBytes;
     return buffer;

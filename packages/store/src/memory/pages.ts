@@ -9,7 +9,8 @@ const PAGE_ROWS = 1 << PAGE_SHIFT;
  * Stores rows of unsigned 32-bit numbers, addressed by entry id. Pages are allocated when they are needed, and copied
  * before a write if an open view sees them (copy on write).
  *
- * Opening a view copies an array of references. After that, each page is copied once when it is written.
+ * A view is a snapshot's read-only reference to the pages. Opening a view copies an array of references. After that,
+ * each page is copied once when it is written.
  */
 export class Pages {
   readonly #epochs: Epochs;

@@ -21,7 +21,7 @@ export interface SegmentOwner {
 interface Slab {
   readonly buffer: ArrayBuffer;
   /** Number of segments in this slab that have ever been used. Only these consume physical memory. */
-  touched: number;
+  touchedCount: number;
   readonly free: Uint8Array[];
   readonly used: Map<Uint8Array, readonly [owner: SegmentOwner, segment: number]>;
 }
@@ -57,7 +57,7 @@ export class SegmentPool {
       this.#looseBytes += this.segmentBytes;
       return bytes;
     }
-    return this.#takeFrom(this.#fullest(undefined) ?? this.#addSlab(), owner, segment);
+    return this.#takeFrom(this.#fullestSlab() ?? this.#addSlab(), owner, segment);
   }
 
   /** Frees a segment. There must be no remaining references to it. */
@@ -74,10 +74,11 @@ export class SegmentPool {
   }
 
   /**
-   * Drops empty slabs, and moves up to `count` segments out of the emptiest one if the others have room for all of
-   * them.
+   * Drops empty slabs, and moves up to `maxMoves` segments out of the emptiest one if the others have room for all
+   * of them.
    */
-  compact(count: number): void {
+  compact(maxMoves: number): void {
+    let moveCount = 0;
     while (this.#freeSegments > 0) {
       const slab = [...this.#slabs.values()].reduce((emptiest, next) =>
         next.used.size < emptiest.used.size ? next : emptiest,
@@ -86,8 +87,9 @@ export class SegmentPool {
       const spareBytes = (this.#freeSegments - slab.free.length - slab.used.size) * this.segmentBytes;
       if (slab.used.size > 0 && spareBytes < MARGIN_BYTES) return;
       for (const [bytes, [owner, segment]] of slab.used) {
-        if (!owner.canMove || count-- <= 0) return;
-        const destination = this.#takeFrom(this.#fullest(slab)!, owner, segment);
+        if (!owner.canMove || moveCount >= maxMoves) return;
+        moveCount++;
+        const destination = this.#takeFrom(this.#fullestSlab(slab)!, owner, segment);
         destination.set(bytes);
         owner.onMoved(segment, destination);
         this.free(bytes);
@@ -98,10 +100,10 @@ export class SegmentPool {
   }
 
   /** Returns the fullest slab that has room. Freed segments are reused before untouched ones. */
-  #fullest(except: Slab | undefined): Slab | undefined {
+  #fullestSlab(except?: Slab): Slab | undefined {
     let best: Slab | undefined;
     for (const slab of this.#slabs.values()) {
-      const hasFreeSegment = this.#freeSegments > 0 ? slab.free.length > 0 : slab.touched < this.#slabSegments;
+      const hasFreeSegment = this.#freeSegments > 0 ? slab.free.length > 0 : slab.touchedCount < this.#slabSegments;
       if (hasFreeSegment && slab !== except && slab.used.size > (best?.used.size ?? -1)) best = slab;
     }
     return best;
@@ -109,14 +111,15 @@ export class SegmentPool {
 
   #addSlab(): Slab {
     const buffer = new ArrayBuffer(this.#slabSegments * this.segmentBytes);
-    const slab: Slab = { buffer, touched: 0, free: [], used: new Map() };
+    const slab: Slab = { buffer, touchedCount: 0, free: [], used: new Map() };
     this.#slabs.set(buffer, slab);
     return slab;
   }
 
   #takeFrom(slab: Slab, owner: SegmentOwner, segment: number): Uint8Array {
     if (slab.free.length > 0) this.#freeSegments--;
-    const bytes = slab.free.pop() ?? new Uint8Array(slab.buffer, slab.touched++ * this.segmentBytes, this.segmentBytes);
+    const bytes =
+      slab.free.pop() ?? new Uint8Array(slab.buffer, slab.touchedCount++ * this.segmentBytes, this.segmentBytes);
     slab.used.set(bytes, [owner, segment]);
     return bytes;
   }

@@ -21,12 +21,14 @@ const NO_SEGMENT = -1;
 const HEADROOM_BYTES = 256;
 /** The number of segments that do not count towards fragmentation. */
 const TOLERATED_SEGMENTS = 3;
+/** A segment is worth compacting only if less than this fraction of it is live. */
+const MAX_LIVE_FRACTION = 0.875;
 
 /**
  * Stores records in large buffers outside the garbage-collected heap. A segment is filled from its start. It is only
  * overwritten in place by `Engine`, with a record of the same size that no view sees. Freeing a record only changes
- * counters. A segment without live records is reused. A record larger than a quarter of a segment gets its own buffer,
- * in which it can also grow.
+ * counters. A segment without live records is reused. A record larger than a quarter of a segment gets a dedicated
+ * buffer, in which it can also grow.
  *
  * A view is a snapshot's read-only reference to the segments. `Epochs` determines which segments a view can see.
  *
@@ -170,9 +172,14 @@ export class Arena implements SegmentOwner {
     this.#liveBytesBySegment[segment] = remainingBytes;
     this.#standardLiveBytes -= length;
     if (remainingBytes > 0) return;
-    if (segment !== this.#activeSegments[Stream.fresh] && segment !== this.#activeSegments[Stream.moved])
-      this.#release(segment);
+    // The segment is now empty. An active segment is refilled from its start, unless a view may still read it.
+    if (!this.#isActive(segment)) this.#release(segment);
     else if (!this.isVisibleToView(segment)) this.#usedBytesBySegment[segment] = 0;
+  }
+
+  /** Whether a stream is still filling the segment. */
+  #isActive(segment: number): boolean {
+    return segment === this.#activeSegments[Stream.fresh] || segment === this.#activeSegments[Stream.moved];
   }
 
   /** Whether an open view may read the segment, in which case it must not be overwritten. */
@@ -186,7 +193,7 @@ export class Arena implements SegmentOwner {
    */
   findEmptiestSegment(): number {
     let best = NO_SEGMENT;
-    let fewestLiveBytes = this.segmentBytes * 0.875;
+    let fewestLiveBytes = this.segmentBytes * MAX_LIVE_FRACTION;
     for (let segment = 0; segment < this.bytes.length; segment++) {
       if (
         this.#liveBytesBySegment[segment]! >= fewestLiveBytes ||
@@ -194,12 +201,7 @@ export class Arena implements SegmentOwner {
         this.bytes[segment] === noBytes
       )
         continue;
-      if (
-        segment === this.#activeSegments[Stream.fresh] ||
-        segment === this.#activeSegments[Stream.moved] ||
-        this.isVisibleToView(segment)
-      )
-        continue;
+      if (this.#isActive(segment) || this.isVisibleToView(segment)) continue;
       best = segment;
       fewestLiveBytes = this.#liveBytesBySegment[segment]!;
     }

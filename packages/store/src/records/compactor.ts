@@ -31,8 +31,8 @@ const LIVE_COST = 128;
  * Rumble et al., FAST 2014 for memory.)
  *
  * A record does not contain the id of its entry, which saves 4 bytes. The hash of its key leads to the candidates, and
- * the entry is the one whose row points to the record. A segment that a view sees is not compacted, because this would
- * free nothing.
+ * the entry is the one whose row points to the record. A segment that an open snapshot can read is not compacted,
+ * because this would free nothing.
  */
 export class Compactor {
   readonly #arena: Arena;
@@ -40,6 +40,7 @@ export class Compactor {
   readonly #table: Table;
   readonly #hash: KeyHash;
   readonly #record: RecordView;
+  /** The index through which other threads find records, if the store is shared. */
   readonly #index: SharedIndex | undefined;
   /** Bytes written or freed for which no compaction work has been done yet. */
   #debtBytes = 0;
@@ -98,7 +99,7 @@ export class Compactor {
     const pace = FULL_PACE * urgency ** 2;
     const budget = Math.min(MAX_STEP_BYTES, this.#debtBytes * pace);
     let remainingBudget = budget;
-    while (remainingBudget > 0 && this.#selectVictim()) remainingBudget -= this.#step();
+    while (remainingBudget > 0 && this.#selectVictim()) remainingBudget -= this.#visitRecord();
     // Drop the debt if nothing is worth compacting. Otherwise, carry over the part that this step did not cover.
     this.#debtBytes = remainingBudget > 0 || pace === 0 ? 0 : this.#debtBytes - budget / pace;
   }
@@ -116,6 +117,7 @@ export class Compactor {
     if (this.#cooldownBytes > 0 || arena.fragmentation <= START_RATIO) return false;
     this.#victim = arena.findEmptiestSegment();
     if (this.#victim < 0) {
+      // A search visits every segment, so wait for more writes before the next search.
       this.#cooldownBytes = arena.segmentBytes / 8;
       return false;
     }
@@ -125,25 +127,26 @@ export class Compactor {
   }
 
   /** Visits one record of the selected segment, and moves it if it is live. Returns the cost. */
-  #step(): number {
+  #visitRecord(): number {
     const arena = this.#arena;
-    const from = this.#victim;
+    const segment = this.#victim;
     const at = this.#nextOffset;
-    if (at >= arena.usedBytesOf(from))
-      assert(false, `segment ${from} has no more records, but its live count is not zero`);
-    const bytes = arena.bytes[from]!;
+    if (at >= arena.usedBytesOf(segment))
+      assert(false, `segment ${segment} has no more records, but its live count is not zero`);
+    const bytes = arena.bytes[segment]!;
     this.#record.read(bytes, at);
     const length = this.#record.end - at;
     this.#nextOffset = this.#record.end;
     if (this.#record.isDead) return DEAD_COST;
     const hash = this.#hash(bytes, this.#record.keyAt, this.#record.keyBytes);
-    const id = this.#ownerOf(from, at, hash);
-    if (id === 0) assert(false, `the live record at ${at} of segment ${from} has no owner`);
+    const id = this.#ownerOf(segment, at, hash);
+    if (id === 0) assert(false, `the live record at ${at} of segment ${segment} has no owner`);
+    // `reserve` returns the new position in `arena.segment` and `arena.offset`.
     arena.reserve(length, Stream.moved);
     copyBytes(bytes, at, arena.bytes[arena.segment]!, arena.offset, length);
     this.#entries.setPosition(id, arena.segment, arena.offset);
-    this.#index?.change(hash, arena.sharedIds[from]!, at, arena.sharedIds[arena.segment]!, arena.offset);
-    arena.free(from, at, length);
+    this.#index?.change(hash, arena.sharedIds[segment]!, at, arena.sharedIds[arena.segment]!, arena.offset);
+    arena.free(segment, at, length);
     return LIVE_COST + length;
   }
 

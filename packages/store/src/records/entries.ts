@@ -14,7 +14,7 @@ export const Bit = {
 } as const;
 
 /** The bits on which the digest depends. */
-const hashedBits = Bit.touches | Bit.small;
+const HASHED_BITS = Bit.touches | Bit.small;
 /** Stands for the next entry's revision in the digest term of a queue's newest entry. */
 const NO_REVISION = -1;
 
@@ -54,7 +54,7 @@ export class Entries {
   }
 
   get count(): number {
-    return this.counts[0] + this.counts[1];
+    return this.counts[Queue.main] + this.counts[Queue.small];
   }
 
   get allocatedBytes(): number {
@@ -135,13 +135,14 @@ export class Entries {
     const older = page[at + OLDER]!;
     const newer = page[at + NEWER]!;
     setRevision(page, at, revision);
-    const next = newer === 0 ? NO_REVISION : this.revision(newer);
-    const bits = bitsOf(page, at) & hashedBits;
-    this.digest.hashNumbers(oldRevision, next, bits).subtract();
-    this.digest.hashNumbers(revision, next, bits).add();
+    const newerRevision = newer === 0 ? NO_REVISION : this.revision(newer);
+    const bits = bitsOf(page, at) & HASHED_BITS;
+    this.digest.hashNumbers(oldRevision, newerRevision, bits).subtract();
+    this.digest.hashNumbers(revision, newerRevision, bits).add();
     if (older === 0) return;
+    // The older neighbor's term also contains this entry's revision.
     const olderRevision = this.revision(older);
-    const olderBits = this.bits(older) & hashedBits;
+    const olderBits = this.bits(older) & HASHED_BITS;
     this.digest.hashNumbers(olderRevision, oldRevision, olderBits).subtract();
     this.digest.hashNumbers(olderRevision, revision, olderBits).add();
   }
@@ -157,18 +158,18 @@ export class Entries {
 
   /** Adds an entry to a queue as the newest one. It must not be in a queue. */
   push(id: number, queue: Queue, touches: number = this.touches(id)): void {
-    const before = this.newest[queue];
-    if (before !== 0) this.#loadTerm(before).subtract();
+    const older = this.newest[queue];
+    if (older !== 0) this.#loadTerm(older).subtract();
     const page = this.#pages.write(id);
     const at = this.#pages.at(id);
-    page[at + OLDER] = before;
+    page[at + OLDER] = older;
     page[at + NEWER] = 0;
     const bits = (bitsOf(page, at) & ~Bit.touches) | touches;
     setBits(page, at, queue === Queue.small ? bits | Bit.small : bits & ~Bit.small);
-    if (before === 0) this.oldest[queue] = id;
+    if (older === 0) this.oldest[queue] = id;
     else {
-      this.#pages.write(before)[this.#pages.at(before) + NEWER] = id;
-      this.#loadTerm(before).add();
+      this.#pages.write(older)[this.#pages.at(older) + NEWER] = id;
+      this.#loadTerm(older).add();
     }
     this.newest[queue] = id;
     this.counts[queue]++;
@@ -220,7 +221,7 @@ export class Entries {
   /** Makes an entry's hash the digest's current term. The caller then adds or subtracts it. */
   #loadTerm(id: number): Digest {
     const newer = this.newer(id);
-    const bits = this.bits(id) & hashedBits;
+    const bits = this.bits(id) & HASHED_BITS;
     return this.digest.hashNumbers(this.revision(id), newer === 0 ? NO_REVISION : this.revision(newer), bits);
   }
 }

@@ -1,5 +1,6 @@
 import { putBytes } from '@dcache/base';
 
+// The low bits of a record's first varint.
 const HAS_FLAGS = 1;
 const DEAD = 2;
 
@@ -15,7 +16,7 @@ const DEAD = 2;
  * bytes   value
  * ```
  *
- * The dead bit is set when the record is freed, for the compactor. Readers of a view ignore it. Data that can change
+ * The dead bit is set when the record is freed, for the compactor. Snapshots ignore it. Data that can change
  * without the value (revision, queue, expiry) is in the row of the entry.
  */
 export class RecordView {
@@ -28,7 +29,7 @@ export class RecordView {
   /** The position after the record. */
   end: number = 0;
 
-  /** Reads the record at `at`. Allocates nothing. */
+  /** Decodes the record at `at` into this object's fields. Allocates nothing. */
   read(bytes: Uint8Array, at: number): void {
     let byte = bytes[at++]!;
     let head = byte & 0x7f;

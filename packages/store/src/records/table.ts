@@ -11,6 +11,9 @@ const POINTER_BYTES = 8;
 const MAX_LOAD = 0.85;
 /** Load after a rehash. Growing by a quarter keeps the average load near 0.76. Doubling would result in 0.6. */
 const LOAD_AFTER_REHASH = 0.68;
+const GROWTH_FACTOR = 1.25;
+/** Limits the directory to 2^28 elements. */
+const MAX_DEPTH = 28;
 /**
  * Up to this depth, a full shard is split even if one half gets all pairs. The directory then takes at most 512 KiB.
  */
@@ -46,14 +49,14 @@ export class Table {
   /** The directory has 2^depth elements. */
   #depth = 0;
   #allocatedBytes = MIN_SLOTS * SLOT_BYTES;
-  /** The position of the last result, for `next`. */
+  /** The state of the lookup that `first` started and `next` continues. */
   #slots: Uint32Array;
   #hash = 0;
   #at = 0;
 
   constructor(pool: IndexPool) {
     this.#pool = pool;
-    this.#directory = [newShard(pool, MIN_SLOTS, 0)];
+    this.#directory = [newShard(pool, MIN_SLOTS, /* depth */ 0)];
     this.#slots = this.#directory[0]!.slots;
   }
 
@@ -115,9 +118,9 @@ export class Table {
     for (;;) {
       if (++at === size) at = 0;
       if (slots[at * 2 + 1] === 0) break;
-      const from = homeSlot(slots[at * 2]!, size);
+      const home = homeSlot(slots[at * 2]!, size);
       // A pair may move back only if the hole lies on its probe path.
-      const isHomeAfterHole = hole <= at ? hole < from && from <= at : hole < from || from <= at;
+      const isHomeAfterHole = hole <= at ? hole < home && home <= at : hole < home || home <= at;
       if (isHomeAfterHole) continue;
       slots[hole * 2] = slots[at * 2]!;
       slots[hole * 2 + 1] = slots[at * 2 + 1]!;
@@ -154,18 +157,21 @@ export class Table {
     const hashes = new Uint32Array(shard.count);
     let count = 0;
     for (let at = 0; at < slots.length; at += 2) {
+      // The unsigned difference wraps around for lower hashes, so one comparison checks both bounds.
       const isWithin = (slots[at]! - hash) >>> 0 < end - hash && slots[at + 1] !== 0;
       if (isWithin && (!accepts || accepts(slots[at + 1]!))) hashes[count++] = slots[at]!;
     }
-    const order = hashes.subarray(0, count).sort();
+    const sortedHashes = hashes.subarray(0, count).sort();
     for (let i = 0; i < count; i++) {
-      const currentHash = order[i]!;
-      if (i > 0 && currentHash === order[i - 1]) continue;
+      const currentHash = sortedHashes[i]!;
+      if (i > 0 && currentHash === sortedHashes[i - 1]) continue;
       const ids = [this.first(currentHash)];
-      for (let other = this.next(); other !== 0; other = this.next()) ids.push(other);
+      for (let id = this.next(); id !== 0; id = this.next()) ids.push(id);
       if (ids.length > 1) ids.sort((a, b) => a - b);
-      for (const other of ids)
-        if ((currentHash !== hash || other >= fromId) && !visit(currentHash, other)) return currentHash;
+      for (const id of ids) {
+        const isAtOrAfterStart = currentHash !== hash || id >= fromId;
+        if (isAtOrAfterStart && !visit(currentHash, id)) return currentHash;
+      }
     }
     return end;
   }
@@ -175,12 +181,12 @@ export class Table {
   }
 
   #growOrSplit(shard: Shard): void {
-    const newSize = Math.max(MIN_SLOTS, Math.ceil(shard.size * 1.25));
+    const newSize = Math.max(MIN_SLOTS, Math.ceil(shard.size * GROWTH_FACTOR));
     if (newSize <= MAX_SLOTS || !this.#split(shard)) this.#resize(shard, newSize);
   }
 
-  #resize(shard: Shard, slots: number): void {
-    const size = Math.max(MIN_SLOTS, Math.ceil(slots));
+  #resize(shard: Shard, targetSize: number): void {
+    const size = Math.max(MIN_SLOTS, Math.ceil(targetSize));
     const resized = newShard(this.#pool, size, shard.depth);
     for (let i = 0; i < shard.slots.length; i += 2)
       if (shard.slots[i + 1] !== 0) insertSlot(resized.slots, size, shard.slots[i]!, shard.slots[i + 1]!);
@@ -195,18 +201,18 @@ export class Table {
    * poor hash function or adversarial keys.
    */
   #split(shard: Shard): boolean {
+    if (shard.depth >= MAX_DEPTH) return false;
     const shift = 31 - shard.depth;
-    // Limit the directory to 2^28 elements.
-    if (shift < 4) return false;
-    let ones = 0;
+    let upperCount = 0;
     for (let i = 0; i < shard.slots.length; i += 2)
-      if (shard.slots[i + 1] !== 0) ones += (shard.slots[i]! >>> shift) & 1;
-    if (shard.depth >= ALWAYS_SPLIT_DEPTH && Math.min(ones, shard.count - ones) * 16 < shard.count) return false;
+      if (shard.slots[i + 1] !== 0) upperCount += (shard.slots[i]! >>> shift) & 1;
+    const isLopsided = Math.min(upperCount, shard.count - upperCount) * 16 < shard.count;
+    if (shard.depth >= ALWAYS_SPLIT_DEPTH && isLopsided) return false;
     if (shard.depth === this.#depth) {
       this.#directory = this.#directory.flatMap((each) => [each, each]);
       this.#depth++;
     }
-    const halves = [shard.count - ones, ones].map((count) =>
+    const halves = [shard.count - upperCount, upperCount].map((count) =>
       newShard(this.#pool, Math.max(MIN_SLOTS, Math.ceil(count / LOAD_AFTER_REHASH)), shard.depth + 1),
     );
     for (let i = 0; i < shard.slots.length; i += 2) {
@@ -217,6 +223,7 @@ export class Table {
     }
     this.#allocatedBytes += (halves[0]!.size + halves[1]!.size - shard.size) * SLOT_BYTES;
     this.#pool.free(shard.slots);
+    // The old shard fills `span` adjacent directory elements. Each new shard takes half of them.
     const span = 2 ** (this.#depth - shard.depth);
     const from = this.#directory.indexOf(shard);
     for (let i = 0; i < span; i++) this.#directory[from + i] = halves[i < span / 2 ? 0 : 1]!;

@@ -17,10 +17,11 @@ import {
   slabOf,
 } from './shared-layout.js';
 
-/** Number of used slots above which a shard is split. */
+/** Number of used slots at which a shard is split. */
 const SPLIT_THRESHOLD = 820;
 /** The limit for a shard that cannot be split. Searches need some empty slots. */
 const MAX_USED_SLOTS = 960;
+const SLAB_BYTES = SHARDS_PER_SLAB * SHARD_WORDS * Int32Array.BYTES_PER_ELEMENT;
 
 /** Announces an index's memory to its readers, which must know about a buffer before they find a reference to it. */
 export interface IndexListener {
@@ -46,7 +47,7 @@ export class SharedIndex {
   /** The number of leading hash bits that the entries of each shard share. */
   readonly #depths: number[] = [];
   /** The most recently assigned segment ID. IDs start above the reserved values `EMPTY` and `PRIVATE`. */
-  #lastSegment = PRIVATE;
+  #lastSegmentId = PRIVATE;
   /** The slab and word offset of the current shard, which `#selectShard` sets for the other private methods. */
   #words: Int32Array = new Int32Array(0);
   #base = 0;
@@ -56,13 +57,13 @@ export class SharedIndex {
   }
 
   get allocatedBytes(): number {
-    return this.directory.byteLength + this.slabs.length * SHARDS_PER_SLAB * SHARD_WORDS * 4;
+    return this.directory.byteLength + this.slabs.length * SLAB_BYTES;
   }
 
   /** Creates a segment that readers can read. */
   newSegment(bytes: number): Uint8Array {
     const segment = allocateMapped(SharedArrayBuffer, bytes, this.segments.size);
-    const id = ++this.#lastSegment;
+    const id = ++this.#lastSegmentId;
     this.segments.set(segment, id);
     this.listener?.segment(id, segment.buffer as SharedArrayBuffer);
     return segment;
@@ -93,7 +94,10 @@ export class SharedIndex {
    */
   add(hash: number, segment: number, offset: number, revision: number, expiresAtMs: number): void {
     this.#selectShard(hash);
-    while (this.#words[this.#base + Head.slots]! >= SPLIT_THRESHOLD && this.#split(hash)) this.#selectShard(hash);
+    while (this.#words[this.#base + Head.slots]! >= SPLIT_THRESHOLD) {
+      if (!this.#split(hash)) break;
+      this.#selectShard(hash);
+    }
     this.#lockShard();
     if (this.#words[this.#base + Head.slots]! >= MAX_USED_SLOTS) this.#words[this.#base + Head.omitted]!++;
     else {
@@ -162,11 +166,15 @@ export class SharedIndex {
   /** Returns the position of the slot, or -1 if the entry has none. */
   #find(hash: number, segment: number, offset: number): number {
     const words = this.#words;
-    const first = this.#base + HEAD_WORDS;
+    const slotsAt = this.#base + HEAD_WORDS;
     for (let slot = homeSlotOf(hash); ; slot = (slot + 1) & (SLOTS - 1)) {
-      const at = first + slot * SLOT_WORDS;
+      const at = slotsAt + slot * SLOT_WORDS;
       if (words[at + Slot.segment] === EMPTY) return -1;
-      if (words[at] === (hash | 0) && words[at + Slot.segment] === segment && words[at + Slot.offset] === offset)
+      if (
+        words[at + Slot.hash] === (hash | 0) &&
+        words[at + Slot.segment] === segment &&
+        words[at + Slot.offset] === offset
+      )
         return at;
     }
   }
@@ -174,10 +182,10 @@ export class SharedIndex {
   /** Allocates an empty slot and returns its position. */
   #allocateSlot(hash: number, segment: number, offset: number): number {
     const words = this.#words;
-    const first = this.#base + HEAD_WORDS;
+    const slotsAt = this.#base + HEAD_WORDS;
     let slot = homeSlotOf(hash);
-    while (words[first + slot * SLOT_WORDS + Slot.segment] !== EMPTY) slot = (slot + 1) & (SLOTS - 1);
-    const at = first + slot * SLOT_WORDS;
+    while (words[slotsAt + slot * SLOT_WORDS + Slot.segment] !== EMPTY) slot = (slot + 1) & (SLOTS - 1);
+    const at = slotsAt + slot * SLOT_WORDS;
     words[at + Slot.hash] = hash;
     words[at + Slot.segment] = segment;
     words[at + Slot.offset] = offset;
@@ -201,17 +209,18 @@ export class SharedIndex {
    */
   #clearSlot(at: number): void {
     const words = this.#words;
-    const first = this.#base + HEAD_WORDS;
-    let hole = (at - first) / SLOT_WORDS;
+    const slotsAt = this.#base + HEAD_WORDS;
+    let hole = (at - slotsAt) / SLOT_WORDS;
     for (let slot = (hole + 1) & (SLOTS - 1); ; slot = (slot + 1) & (SLOTS - 1)) {
-      const from = first + slot * SLOT_WORDS;
+      const from = slotsAt + slot * SLOT_WORDS;
       if (words[from + Slot.segment] === EMPTY) break;
       const home = homeSlotOf(words[from + Slot.hash]!);
+      // An entry must stay if its home slot lies after the hole.
       if (((slot - home) & (SLOTS - 1)) < ((slot - hole) & (SLOTS - 1))) continue;
-      words.copyWithin(first + hole * SLOT_WORDS, from, from + SLOT_WORDS);
+      words.copyWithin(slotsAt + hole * SLOT_WORDS, from, from + SLOT_WORDS);
       hole = slot;
     }
-    words[first + hole * SLOT_WORDS + Slot.segment] = EMPTY;
+    words[slotsAt + hole * SLOT_WORDS + Slot.segment] = EMPTY;
     words[this.#base + Head.slots]!--;
   }
 
@@ -225,18 +234,20 @@ export class SharedIndex {
     const newShard = this.#addShard(depth + 1);
     this.#depths[shard] = depth + 1;
     this.#lockShard();
-    const first = base + HEAD_WORDS;
-    const slots = words.slice(first, first + SLOTS * SLOT_WORDS);
-    words.fill(0, first, first + SLOTS * SLOT_WORDS);
+    const slotsAt = base + HEAD_WORDS;
+    const slots = words.slice(slotsAt, slotsAt + SLOTS * SLOT_WORDS);
+    words.fill(0, slotsAt, slotsAt + SLOTS * SLOT_WORDS);
     words[base + Head.slots] = 0;
     const newWords = this.slabs[Math.floor(newShard / SHARDS_PER_SLAB)]!;
     const newBase = (newShard % SHARDS_PER_SLAB) * SHARD_WORDS;
     for (let at = 0; at < slots.length; at += SLOT_WORDS) {
       if (slots[at + Slot.segment] === EMPTY) continue;
-      const isMoved = ((slots[at]! >>> (31 - depth)) & 1) === 1;
+      const slotHash = slots[at + Slot.hash]!;
+      // The first hash bit after the common prefix chooses the shard.
+      const isMoved = ((slotHash >>> (31 - depth)) & 1) === 1;
       this.#words = isMoved ? newWords : words;
       this.#base = isMoved ? newBase : base;
-      const to = this.#allocateSlot(slots[at]!, slots[at + Slot.segment]!, slots[at + Slot.offset]!);
+      const to = this.#allocateSlot(slotHash, slots[at + Slot.segment]!, slots[at + Slot.offset]!);
       for (let word = Slot.revision; word < SLOT_WORDS; word++) this.#words[to + word] = slots[at + word]!;
     }
     const span = 2 ** (DIRECTORY_BITS - depth);
@@ -251,12 +262,11 @@ export class SharedIndex {
     return true;
   }
 
+  /** Creates an empty shard, in a new slab if necessary, and returns its number. */
   #addShard(depth: number): number {
     const shard = this.#depths.length;
     if (shard % SHARDS_PER_SLAB === 0) {
-      const slab = slabOf(
-        allocateMapped(SharedArrayBuffer, SHARDS_PER_SLAB * SHARD_WORDS * 4, this.slabs.length).buffer,
-      );
+      const slab = slabOf(allocateMapped(SharedArrayBuffer, SLAB_BYTES, this.slabs.length).buffer);
       this.slabs.push(slab);
       this.listener?.slab(slab.buffer as SharedArrayBuffer);
     }

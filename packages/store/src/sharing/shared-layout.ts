@@ -4,9 +4,11 @@
  *     directory   u32 for each value of the hash's high 16 bits: the number of the shard
  *     slab        32 shards
  *     shard       sequence:u32 | slots:u32 | omitted:u32 | 5 unused words | 1,024 slots of 6 words
- *     slot        hash | segment | offset | revision, low 32 | expiry time, low 32 | revision, high 16 : expiry time, high 16
+ *     slot        hash | segment | offset | revision, low 32 | expiry time, low 32 |
+ *                 revision, high 16 : expiry time, high 16
  *
- * The sequence is odd while the shard is being modified. `omitted` counts the entries that did not fit in the shard.
+ * The sequence is odd while the shard is being modified. `slots` counts the used slots, and `omitted` the entries
+ * that did not fit in the shard.
  */
 export const DIRECTORY_BITS = 16;
 export const SHARDS_PER_SLAB = 32;

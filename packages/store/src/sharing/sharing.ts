@@ -12,6 +12,7 @@ import {
 export type SharingMessage =
   | {
       readonly type: 'index';
+      /** Increases with each published index. Readers compare it with the number in the shared header. */
       readonly number: number;
       /** The seed of the key hash. */
       readonly seed: number;
@@ -39,8 +40,8 @@ export interface SharingStart {
  */
 export class StoreSharing implements IndexListener {
   readonly #header = new SharedArrayBuffer(HEADER_BYTES);
-  readonly #words = new Int32Array(this.#header);
-  readonly #numbers = new Float64Array(this.#header);
+  readonly #headerWords = new Int32Array(this.#header);
+  readonly #headerFloats = new Float64Array(this.#header);
   readonly #ports = new Set<SharingPort>();
   #index: SharedIndex | undefined;
   #seed = 0;
@@ -52,6 +53,7 @@ export class StoreSharing implements IndexListener {
     return { header: this.#header };
   }
 
+  /** Stops sending messages to a reader. Does not close its port. */
   close(port: SharingPort): void {
     this.#ports.delete(port);
   }
@@ -64,19 +66,19 @@ export class StoreSharing implements IndexListener {
     index.listener = this;
     this.nowMs = nowMs;
     // A reader that sees the new number before the message arrives falls back to asking the writer.
-    Atomics.add(this.#words, HEADER_INDEX, 1);
+    Atomics.add(this.#headerWords, HEADER_INDEX, 1);
     this.#post(this.#indexMessage(index));
   }
 
   /** Log time, as set by `Store.advance`. */
   set nowMs(nowMs: number) {
-    this.#numbers[HEADER_NOW_MS] = nowMs;
+    this.#headerFloats[HEADER_NOW_MS] = nowMs;
   }
 
   /** Publishes the clocks of `EvictionHistory`, for `SharedMisses`. */
   setClocks({ smallClock, mainClock }: { readonly smallClock: number; readonly mainClock: number }): void {
-    this.#numbers[HEADER_SMALL_CLOCK] = smallClock;
-    this.#numbers[HEADER_MAIN_CLOCK] = mainClock;
+    this.#headerFloats[HEADER_SMALL_CLOCK] = smallClock;
+    this.#headerFloats[HEADER_MAIN_CLOCK] = mainClock;
   }
 
   /**
@@ -84,13 +86,13 @@ export class StoreSharing implements IndexListener {
    */
   together<Result>(operation: () => Result): Result {
     // The sequence number is odd until the operation ends.
-    Atomics.add(this.#words, HEADER_SEQUENCE, 1);
+    Atomics.add(this.#headerWords, HEADER_SEQUENCE, 1);
     // This load is a memory fence, which keeps the operation's writes from being reordered before the increment.
-    Atomics.load(this.#words, HEADER_SEQUENCE);
+    Atomics.load(this.#headerWords, HEADER_SEQUENCE);
     try {
       return operation();
     } finally {
-      Atomics.add(this.#words, HEADER_SEQUENCE, 1);
+      Atomics.add(this.#headerWords, HEADER_SEQUENCE, 1);
     }
   }
 
@@ -116,7 +118,7 @@ export class StoreSharing implements IndexListener {
   #indexMessage(index: SharedIndex): SharingMessage {
     return {
       type: 'index',
-      number: this.#words[HEADER_INDEX]!,
+      number: this.#headerWords[HEADER_INDEX]!,
       seed: this.#seed,
       directory: index.directory.buffer as SharedArrayBuffer,
       slabs: index.slabs.map(({ buffer }) => buffer as SharedArrayBuffer),

@@ -40,6 +40,7 @@ function entryOf({ entries, segments, expiryTimeOf, collections, nowMs }: Engine
   const collection = collections.open(id, record, bytes, nowMs);
   return {
     key: bytes.subarray(keyAt, valueAt),
+    // A collection's encoding is internal, so its entry has an empty value.
     value: bytes.subarray(valueAt, collection ? valueAt : end),
     collection,
     revision: entries.revision(id),

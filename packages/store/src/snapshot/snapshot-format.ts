@@ -68,8 +68,11 @@ export const MAX_WHOLE_VALUE_BYTES: number = 64 * 1024;
  */
 export const CHUNK_BYTES: number = 16 * 1024;
 const KIND_OFFSET = 4;
+/** The length and kind before a payload. */
 const HEAD_BYTES = 5;
+/** The checksum after a payload. */
 const TAIL_BYTES = 4;
+const MAX_FRAME_BYTES = HEAD_BYTES + MAX_PAYLOAD_BYTES + TAIL_BYTES;
 
 /** Creates a frame with a payload. */
 export function encodeFrame(kind: FrameKind, payload: Uint8Array): Uint8Array {
@@ -112,6 +115,7 @@ export class SnapshotFrameReader {
     }
   }
 
+  /** The total size of the current frame. Its header must already be buffered. */
   #frameBytes(): number {
     return HEAD_BYTES + new DataView(this.#buffer.buffer).getUint32(0) + TAIL_BYTES;
   }
@@ -119,12 +123,12 @@ export class SnapshotFrameReader {
   /** Validates the length in the buffered frame header, and grows the buffer to hold the whole frame. */
   #reserve(): void {
     const bytes = this.#frameBytes();
-    if (bytes > HEAD_BYTES + MAX_PAYLOAD_BYTES + TAIL_BYTES)
+    if (bytes > MAX_FRAME_BYTES)
       throw corruptSnapshotError(
         `a frame before byte ${this.#streamOffset} claims ${bytes} bytes; the limit is 65 MiB`,
       );
     if (bytes <= this.#buffer.length) return;
-    const grown = new Uint8Array(Math.min(MAX_PAYLOAD_BYTES + HEAD_BYTES + TAIL_BYTES, bytes * 2));
+    const grown = new Uint8Array(Math.min(MAX_FRAME_BYTES, bytes * 2));
     grown.set(this.#buffer.subarray(0, HEAD_BYTES));
     this.#buffer = grown;
   }

@@ -33,7 +33,7 @@ export class SnapshotWriter implements StoreSnapshot {
   readonly #writer: ByteWriter = new ByteWriter(CHUNK_BYTES + MAX_WHOLE_VALUE_BYTES);
   /** The collection of the last entry, if it has trees. */
   #collection: StoredCollection | undefined;
-  #isUsed = false;
+  #hasStarted = false;
   #isClosed = false;
 
   constructor(view: EngineView) {
@@ -47,9 +47,9 @@ export class SnapshotWriter implements StoreSnapshot {
   }
 
   *chunks(): Generator<Uint8Array, void, undefined> {
-    if (this.#isUsed || this.#isClosed)
+    if (this.#hasStarted || this.#isClosed)
       throw new StoreError('closed', 'snapshot chunks can be read only once, and not after close()');
-    this.#isUsed = true;
+    this.#hasStarted = true;
     try {
       for (const chunk of this.#frames()) {
         yield chunk;
@@ -71,15 +71,14 @@ export class SnapshotWriter implements StoreSnapshot {
           yield this.#flushFrame(FrameKind.entries);
           for (const part of [this.#collection, this.#collection.times])
             if (part?.items instanceof TreeItems) yield* this.#itemFrames(part.items);
-          continue;
-        }
-        if (largeValue === undefined && writer.length < CHUNK_BYTES) continue;
-        yield this.#flushFrame(FrameKind.entries);
-        if (largeValue === undefined) continue;
-        yield* partFrames(largeValue);
+        } else if (largeValue !== undefined) {
+          yield this.#flushFrame(FrameKind.entries);
+          yield* partFrames(largeValue);
+        } else if (writer.length >= CHUNK_BYTES) yield this.#flushFrame(FrameKind.entries);
       }
     }
     if (writer.length > 0) yield this.#flushFrame(FrameKind.entries);
+    // Ghosts are the fingerprints of recently evicted keys, with two words each.
     const [from, to] = this.#view.ghostRange;
     for (let position = from; position < to; position++) {
       const [a, b] = this.#view.ghostAt(position);
@@ -128,7 +127,7 @@ export class SnapshotWriter implements StoreSnapshot {
     this.#writer.varint(settings.maxBytes).varint(settings.maxKeyBytes).varint(settings.maxValueBytes);
     this.#writer
       .varint(nowMs)
-      .varint(entries.counts[0] + entries.counts[1])
+      .varint(entries.counts[Queue.main] + entries.counts[Queue.small])
       .varint(ghostRange[0]);
   }
 
