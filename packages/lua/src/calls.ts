@@ -49,6 +49,7 @@ export class HostCalls {
     }
     const result = this.#writer.begin();
     let isError = false;
+    // The flag deliberately stays set if the host throws. `LuaMachine` resets it after the run.
     this.isInHost = true;
     if (target === 'command') isError = this.host!.call(args, result);
     else this.host!.callFunction(textOf(args[0]!), args.slice(1), result);
@@ -57,7 +58,7 @@ export class HostCalls {
     this.#at = vm.output.set(result.buffer, result.length);
     vm.spendFuel(callFuel);
     vm.pop(L, args.length);
-    this.#push(L);
+    this.#pushValue(L);
     return isError;
   }
 
@@ -68,12 +69,13 @@ export class HostCalls {
     if (count === 0) return 'ERR Please specify at least one argument for this redis lib call';
     if (count > maxArguments) return 'ERR too many arguments';
     const args = new Array<Uint8Array>(count);
-    for (let i = 0, bytes = 0; i < count; i++) {
+    let stringBytes = 0;
+    for (let i = 0; i < count; i++) {
       const slot = vm.slot(L, i + 1);
       const type = vm.typeAt(slot);
       if (type === LuaType.string) {
-        bytes += vm.lengthAt(slot);
-        if (bytes > maxArgumentBytes) throw outOfMemoryError();
+        stringBytes += vm.lengthAt(slot);
+        if (stringBytes > maxArgumentBytes) throw outOfMemoryError();
         args[i] = bytesAt(vm, slot);
       } else if (type === LuaType.number) args[i] = asciiBytes(this.#numberText(L, vm.numberAt(slot)));
       else return 'ERR Lua redis lib command arguments must be strings or integers';
@@ -87,15 +89,14 @@ export class HostCalls {
   }
 
   /** Decodes one value written by `LuaWriter`, and pushes it. */
-  #push(L: State): void {
+  #pushValue(L: State): void {
     const vm = this.#vm;
     const kind = vm.bytes[this.#at++];
     switch (kind) {
       case Kind.string:
         return this.#pushString(L);
       case Kind.number:
-        this.#at += 8;
-        return vm.pushNumber(L, vm.view.getFloat64(this.#at - 8, true));
+        return vm.pushNumber(L, vm.view.getFloat64(this.#consume(8), /* littleEndian */ true));
       case Kind.true:
       case Kind.false:
         return vm.pushBoolean(L, kind === Kind.true);
@@ -109,7 +110,7 @@ export class HostCalls {
   /** Decodes a status, error, list or table, and pushes it as a Lua table. */
   #pushTable(L: State, kind: number | undefined): void {
     const { c } = this.#vm;
-    c.luaL_checkstack(L, 4, this.#names.tooDeep);
+    c.luaL_checkstack(L, /* slots */ 4, this.#names.tooDeep);
     if (kind === Kind.status || kind === Kind.error) {
       c.lua_createtable(L, 0, 1);
       this.#pushString(L);
@@ -119,10 +120,10 @@ export class HostCalls {
     const isList = kind === Kind.list;
     c.lua_createtable(L, isList ? count : 0, isList ? 0 : count);
     for (let position = 1; position <= count; position++) {
-      this.#push(L);
+      this.#pushValue(L);
       if (isList) c.lua_rawseti(L, -2, position);
       else {
-        this.#push(L);
+        this.#pushValue(L);
         c.lua_rawset(L, -3);
       }
     }
@@ -130,12 +131,16 @@ export class HostCalls {
 
   #pushString(L: State): void {
     const length = this.#readCount();
-    this.#at += length;
-    this.#vm.c.lua_pushlstring(L, this.#at - length, length);
+    this.#vm.c.lua_pushlstring(L, this.#consume(length), length);
   }
 
   #readCount(): number {
-    this.#at += 4;
-    return this.#vm.view.getInt32(this.#at - 4, true);
+    return this.#vm.view.getInt32(this.#consume(4), /* littleEndian */ true);
+  }
+
+  /** Consumes `length` bytes of the encoded result, and returns their address. */
+  #consume(length: number): number {
+    this.#at += length;
+    return this.#at - length;
   }
 }

@@ -52,6 +52,6 @@ export class Compiler {
   /** The error on top of the stack. */
   errorMessage(L: State): string {
     const vm = this.#vm;
-    return vm.c.lua_tolstring(L, -1, 0) ? textOf(bytesAt(vm, vm.slot(L, -1))) : '';
+    return vm.c.lua_tolstring(L, -1, /* lengthPointer */ 0) ? textOf(bytesAt(vm, vm.slot(L, -1))) : '';
   }
 }

@@ -29,6 +29,7 @@ export function encodeName(text: string): number[] {
 /** A JavaScript function whose parameters and result are 32-bit integers. */
 export interface Callback {
   readonly run: (...args: never[]) => unknown;
+  /** The number of parameters. */
   readonly parameters: number;
   readonly hasResult: boolean;
 }
@@ -39,6 +40,7 @@ export function wrapCallbacks(callbacks: readonly Callback[]): readonly unknown[
     id,
     ...withLengthPrefix(encodeVector(callbacks.map(encode))),
   ];
+  // Callback n has the name "n", type index n and function index n, so its import and export share this encoding.
   const functionEntry = (at: number): number[] => [...encodeName(String(at)), functionKind, ...encodeUnsigned(at)];
   const bytes = Uint8Array.from([
     ...header,

@@ -22,8 +22,8 @@ export function createState(vm: Vm, compiler: Compiler, libraries: readonly Libr
   vm.restoreVariables();
   const L = c.luaL_newstate();
   for (const open of openers) {
-    c.lua_pushcclosure(L, open, 0);
-    c.lua_call(L, 0, 0);
+    c.lua_pushcclosure(L, open, /* upvalues */ 0);
+    c.lua_call(L, /* args */ 0, /* results */ 0);
   }
   // Remember the C function behind `string.format`, which `Vm.numberText` calls directly.
   c.lua_getfield(L, Index.globals, vm.intern('string'));
@@ -32,7 +32,7 @@ export function createState(vm: Vm, compiler: Compiler, libraries: readonly Libr
   for (const open of libraries) open(L);
   c.lua_settop(L, 0);
   compiler.load(L, bytecode, '=redis');
-  compiler.checkStatus(L, c.lua_pcall(L, 0, 1, 0));
+  compiler.checkStatus(L, c.lua_pcall(L, /* args */ 0, /* results */ 1, /* handler */ 0));
   c.lua_gc(L, Collector.collect, 0);
   growStringTable(vm, L);
   return L;

@@ -5,6 +5,9 @@
  *
  * This text is inserted into `prelude.ts` and uses its locals. In particular, `compile` is the original `loadstring`,
  * `try` is the original `pcall`, and `registry` is Lua's registry table.
+ *
+ * A library's code runs with only a small `redis` table in scope. Once it has loaded, its environment is redirected to
+ * the real globals, so that its functions can run commands.
  */
 export const functionPrelude: string = `
 local flagNames = { ['no-writes'] = true, ['allow-oom'] = true, ['allow-stale'] = true, ['no-cluster'] = true, ['allow-cross-slot-keys'] = true,

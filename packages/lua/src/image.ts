@@ -13,7 +13,7 @@ interface CompiledImage {
   /** The whole image. Unchanged parts are views of the base image. */
   readonly parts: readonly { readonly at: number; readonly bytes: Uint8Array }[];
   /** The total size of the changed parts. */
-  readonly bytes: number;
+  readonly changedBytes: number;
 }
 
 /** A size-limited cache of compiled scripts that evicts the oldest first. */
@@ -33,19 +33,20 @@ class CompiledCache {
 
   /** Notes a script's first run, or caches the result of `create` on its second run. */
   offer(id: string, create: () => CompiledImage): void {
-    if (!this.#seenIds.delete(id)) {
+    const hasRunBefore = this.#seenIds.delete(id);
+    if (!hasRunBefore) {
       if (this.#seenIds.size >= maxSeenIds) this.#seenIds.clear();
       this.#seenIds.add(id);
       return;
     }
     const image = create();
-    if (image.bytes > this.#maxBytes) return;
+    if (image.changedBytes > this.#maxBytes) return;
     this.images.set(id, image);
-    this.bytes += image.bytes;
-    for (const [oldest, { bytes }] of this.images) {
+    this.bytes += image.changedBytes;
+    for (const [oldestId, { changedBytes }] of this.images) {
       if (this.bytes <= this.#maxBytes) break;
-      this.images.delete(oldest);
-      this.bytes -= bytes;
+      this.images.delete(oldestId);
+      this.bytes -= changedBytes;
     }
   }
 }
@@ -55,14 +56,14 @@ class CompiledCache {
  * scripts. To avoid recompiling, the memory changes made by compiling a repeated script are cached.
  */
 export class LuaImage {
-  readonly #from: number;
+  readonly #baseAddress: number;
   readonly #base: Uint8Array;
   readonly #mainCache = new CompiledCache(maxMainBytes);
   readonly #guestCache = new CompiledCache(maxGuestBytes);
 
   /** Copies the memory between two addresses. */
   constructor(memory: Uint8Array, from: number, to: number) {
-    this.#from = from;
+    this.#baseAddress = from;
     this.#base = memory.slice(from, to);
   }
 
@@ -73,7 +74,7 @@ export class LuaImage {
   /** Restores the image with script `id` compiled. If that is not cached, restores the base image and returns false. */
   restore(memory: Uint8Array, id: string | undefined): boolean {
     const cached = id === undefined ? undefined : (this.#mainCache.images.get(id) ?? this.#guestCache.images.get(id));
-    if (!cached) memory.set(this.#base, this.#from);
+    if (!cached) memory.set(this.#base, this.#baseAddress);
     else for (const { at, bytes } of cached.parts) memory.set(bytes, at);
     return cached !== undefined;
   }
@@ -88,22 +89,22 @@ export class LuaImage {
 
   /** Splits the memory into runs of changed and unchanged blocks, and copies only the changed runs. */
   #diffFromBase(memory: Uint8Array, to: number): CompiledImage {
-    const from = this.#from;
+    const from = this.#baseAddress;
     const end = Math.max(to, from + this.#base.length);
     const baseOf = (start: number, stop: number): Uint8Array => this.#base.subarray(start - from, stop - from);
-    const isChanged = (at: number): boolean => {
+    const isBlockChanged = (at: number): boolean => {
       const stop = Math.min(at + blockBytes, end);
       return Buffer.compare(memory.subarray(at, stop), baseOf(at, stop)) !== 0;
     };
     const parts: { at: number; bytes: Uint8Array }[] = [];
-    let bytes = 0;
+    let changedBytes = 0;
     for (let at = from, stop = from; at < end; at = stop) {
-      const isModified = isChanged(at);
+      const isRunChanged = isBlockChanged(at);
       do stop = Math.min(stop + blockBytes, end);
-      while (stop < end && isChanged(stop) === isModified);
-      parts.push({ at, bytes: isModified ? memory.slice(at, stop) : baseOf(at, stop) });
-      if (isModified) bytes += stop - at;
+      while (stop < end && isBlockChanged(stop) === isRunChanged);
+      parts.push({ at, bytes: isRunChanged ? memory.slice(at, stop) : baseOf(at, stop) });
+      if (isRunChanged) changedBytes += stop - at;
     }
-    return { parts, bytes };
+    return { parts, changedBytes };
   }
 }

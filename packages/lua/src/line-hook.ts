@@ -28,9 +28,9 @@ export class LineHook {
     const vm = this.#vm;
     const { c } = vm;
     this.#isInspecting = false;
-    c.lua_pushcclosure(L, hostFunctionAddress, 0);
+    c.lua_pushcclosure(L, hostFunctionAddress, /* upvalues */ 0);
     c.lua_getfield(L, Index.registry, vm.intern('_LOADED'));
-    const status = c.lua_pcall(L, 2, 1, 0);
+    const status = c.lua_pcall(L, /* args */ 2, /* results */ 1, /* handler */ 0);
     if (status !== Status.ok) return status;
     c.lua_setfield(L, Index.registry, vm.intern('inspect'));
     // Coroutines inherit the hook.
@@ -54,7 +54,7 @@ export class LineHook {
     this.#isInspecting = true;
     c.lua_getfield(L, Index.registry, vm.intern('inspect'));
     // Discard any error from the debugger's code, so that it does not end the script.
-    if (c.lua_pcall(L, 0, 0, 0) !== Status.ok) vm.pop(L, 1);
+    if (c.lua_pcall(L, /* args */ 0, /* results */ 0, /* handler */ 0) !== Status.ok) vm.pop(L, 1);
     this.#isInspecting = false;
   }
 }

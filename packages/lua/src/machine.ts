@@ -16,6 +16,7 @@ import { ResultReader } from './result.js';
 import { Vm } from './vm.js';
 
 export interface LuaOptions<Typed> extends RedisVersion {
+  /** Converts tables such as `{ err = … }` that a script returns. */
   readonly typed: LuaConverters<Typed>;
   /**
    * Whether to cache a script separately, so that it cannot evict ordinary scripts. By default, no script is a guest.
@@ -51,7 +52,7 @@ export class LuaMachine<Typed> {
   readonly #state: State;
   /** The C function pointer through which the debugger's code calls `LuaHost.callFunction`. */
   readonly #hostFunctionAddress: number;
-  /** Pass the input to `#main` and the result back, because Lua calls that method. */
+  /** The input and result of `#main`. They are fields because Lua calls that method, and can pass only its state. */
   #input: LuaInput | undefined;
   #result: LuaResult<Typed>;
 
@@ -63,7 +64,11 @@ export class LuaMachine<Typed> {
       calls.callHost(L, target);
       return 1;
     };
-    const call = (L: State): number => (calls.callHost(L, 'command') ? vm.c.lua_error(L) : 1);
+    // `redis.call` raises an error reply, whereas `redis.pcall` returns it.
+    const call = (L: State): number => {
+      const isError = calls.callHost(L, 'command');
+      return isError ? vm.c.lua_error(L) : 1;
+    };
     const host = defineLibrary(vm, 'host', { call, pcall: hostCallback('command'), ask: hostCallback('function') });
     const libraries = [bitLibrary(vm), jsonLibrary(vm), msgpackLibrary(vm), randomLibrary(vm, this.#random), host];
     const main = vm.registerCallback((L) => this.#main(L));
@@ -72,7 +77,7 @@ export class LuaMachine<Typed> {
     this.#reader = new ResultReader(vm, options.typed);
     this.#state = createState(vm, this.#compiler, libraries, prelude(options));
     // Leave `#main` on the stack, so that it is part of the image that every run starts from.
-    vm.c.lua_pushcclosure(this.#state, main, 0);
+    vm.c.lua_pushcclosure(this.#state, main, /* upvalues */ 0);
     prepareForSnapshot(vm, this.#state);
     this.#image = new LuaImage(vm.bytes, Vm.imageStart, vm.heapEnd);
   }
@@ -113,7 +118,7 @@ export class LuaMachine<Typed> {
         this.#compiler.checkStatus(L, this.#hook.attach(L, this.#hostFunctionAddress));
       }
       // The stack holds the error handler, `#main` and the script. Call `#main` with the script as its argument.
-      const status = vm.c.lua_pcall(L, 1, 0, errorHandlerIndex);
+      const status = vm.c.lua_pcall(L, /* args */ 1, /* results */ 0, errorHandlerIndex);
       if (status === Status.ok) return this.#result;
       if (status === Status.outOfMemory) throw outOfMemoryError();
       const { text, location = `${scriptName}:1` } = this.#parseError(status);
@@ -132,7 +137,9 @@ export class LuaMachine<Typed> {
   }
 
   #cleanUp(): void {
-    this.#calls.host = this.#input = this.#result = undefined;
+    this.#calls.host = undefined;
+    this.#input = undefined;
+    this.#result = undefined;
     this.#calls.isInHost = false;
     if (this.#vm.hasGrown) this.#vm.replaceInstance();
   }
@@ -153,13 +160,15 @@ export class LuaMachine<Typed> {
     const L = this.#state;
     // The same source can be loaded both as a script and as a library.
     const id = isLibrary ? `library ${sha}` : sha;
-    if (this.#restore(id)) return;
+    const isCached = this.#restore(id);
+    if (isCached) return;
     if (isLibrary) {
       // An empty function name means that a client is running FUNCTION LOAD.
       this.#calls.host = args.at(-1)!.length === 0 ? host : silentHost;
+      // Call the loader from `functionPrelude`, which runs the library and returns its dispatcher.
       vm.c.lua_getfield(L, Index.registry, vm.intern('library'));
       vm.c.lua_pushlstring(L, vm.output.set(source), source.length);
-      const status = vm.c.lua_pcall(L, 1, 1, errorHandlerIndex);
+      const status = vm.c.lua_pcall(L, /* args */ 1, /* results */ 1, errorHandlerIndex);
       if (status !== Status.ok) throw new LuaError('invalid', this.#parseError(status).text);
     } else {
       // Restore the memory between compiling and loading, so that the cached image has none of the compiler's garbage.
@@ -184,7 +193,7 @@ export class LuaMachine<Typed> {
   #main(L: State): number {
     this.#setStrings(L, this.#names.keys, this.#input!.keys);
     this.#setStrings(L, this.#names.args, this.#input!.args);
-    this.#vm.c.lua_call(L, 0, 1);
+    this.#vm.c.lua_call(L, /* args */ 0, /* results */ 1);
     this.#result = this.#reader.read(L);
     return 0;
   }

@@ -22,6 +22,7 @@ export class Memory {
     this.view = new DataView(buffer);
   }
 
+  /** Reads the signed 32-bit integer at an aligned byte address. */
   word(address: number): number {
     return this.words[address >> 2]!;
   }
@@ -36,7 +37,7 @@ export class Memory {
     return (this.word(L + state.top) - this.word(L + state.base)) >> 4;
   }
 
-  /** Returns the address of the value at a stack index, which must be valid. */
+  /** Returns the address of the value at a stack index, which must be valid. 1 is the bottom, and -1 the top. */
   slot(L: State, index: number): number {
     return index > 0
       ? this.word(L + state.base) + value.bytes * (index - 1)
@@ -93,6 +94,7 @@ export class Memory {
     const item = this.word(address + table.array) + value.bytes * (position - 1);
     const { words } = this;
     const slot = this.#push(L, this.typeAt(item));
+    // Copy the 8-byte payload, whatever its type.
     words[slot >> 2] = words[item >> 2]!;
     words[(slot >> 2) + 1] = words[(item >> 2) + 1]!;
     return true;

@@ -21,12 +21,12 @@ export function isDigit(byte: number | undefined): boolean {
 /** A fast path for `luaO_str2d` that handles short integers. */
 export function parseInteger(memory: Memory, text: number, result: number): number {
   const { bytes } = memory;
-  const first = bytes[text] === minus ? text + 1 : text;
-  let at = first;
+  const digitsStart = bytes[text] === minus ? text + 1 : text;
+  let at = digitsStart;
   let integer = 0;
-  for (; isDigit(bytes[at]) && at - first < maxExactDigits; at++) integer = 10 * integer + bytes[at]! - zero;
-  if (at === first || bytes[at] !== 0) return 0;
-  memory.view.setFloat64(result, first === text ? integer : -integer, true);
+  for (; isDigit(bytes[at]) && at - digitsStart < maxExactDigits; at++) integer = 10 * integer + bytes[at]! - zero;
+  if (at === digitsStart || bytes[at] !== 0) return 0;
+  memory.view.setFloat64(result, digitsStart === text ? integer : -integer, /* littleEndian */ true);
   return 1;
 }
 
@@ -40,11 +40,11 @@ export function formatNumber(memory: Memory, text: number, format: number, value
   const high = (Math.abs(number) / 1e7) | 0;
   let rest = (Math.abs(number) - high * 1e7) | 0;
   // Count the digits, then write them backwards, switching to the upper half after seven.
-  let count = high > 0 ? 8 : 1;
-  for (let left = high || rest; left >= 10; left = (left / 10) | 0) count++;
-  bytes[text + count] = 0;
-  for (let position = 1; position <= count; position++) {
-    bytes[text + count - position] = zero + (rest % 10);
+  let digitCount = high > 0 ? 8 : 1;
+  for (let leading = high || rest; leading >= 10; leading = (leading / 10) | 0) digitCount++;
+  bytes[text + digitCount] = 0;
+  for (let position = 1; position <= digitCount; position++) {
+    bytes[text + digitCount - position] = zero + (rest % 10);
     rest = position === 7 ? high : (rest / 10) | 0;
   }
   return 1;
@@ -63,16 +63,18 @@ export function isWrittenInFull(number: number, digits: number): boolean {
 
 /** Replaces `sprintf` for a `string.format` conversion, such as `%08lx`, whose argument does not fit in 31 bits. */
 export function formatInteger(memory: Memory, text: number, format: number): number {
+  // The patched `string.format` saves its full argument here, because C passes only 32 bits of it.
   const number = memory.numberAt(layout.wideNumber);
   if (number >= 0 && number < 2 ** 31) return 0;
   const { bytes } = memory;
   const end = bytes.indexOf(0, format);
+  // Lua adds the length modifier `l` only to integer conversions.
   if (bytes[end - 2] !== letterL) return 0;
   // A bare `%ld` needs no padding or prefix.
   const isPlain = end - format === 3 && bytes[end - 1] === letterD && Number.isSafeInteger(number);
-  const result = isPlain ? String(number) : integerText(memory.latin1(format, end - format), number);
-  for (let i = 0; i < result.length; i++) bytes[text + i] = result.charCodeAt(i);
-  bytes[text + result.length] = 0;
+  const formatted = isPlain ? String(number) : integerText(memory.latin1(format, end - format), number);
+  for (let i = 0; i < formatted.length; i++) bytes[text + i] = formatted.charCodeAt(i);
+  bytes[text + formatted.length] = 0;
   return 1;
 }
 
@@ -97,6 +99,7 @@ function integerText(format: string, number: number): string {
   if (isHex) radix = 16;
   else if (letter === 'o') radix = 8;
   const magnitude = (value < 0n ? -value : value).toString(radix);
+  // Zero gets its digit from the padding, because C prints nothing for it with a precision of 0.
   let digits = (value === 0n ? '' : magnitude).padStart(Number(precision ?? 1), '0');
   let prefix = '';
   if (isSigned) {

@@ -4,6 +4,8 @@ import { outOfMemoryError } from './errors.js';
 
 /** Up to this length, a loop is faster than `copyWithin`. */
 const maxLoopCopyBytes = 32;
+/** Requests of this size or more fail without calling `malloc`, whose argument has only 32 bits. */
+const capacityLimit = 2 ** 30;
 
 export interface OutputContext {
   readonly c: Pick<CApi, 'malloc' | 'free' | 'lua_pushlstring'>;
@@ -58,7 +60,7 @@ export class Output {
     const { length } = this;
     if (length + count <= this.#capacity) return;
     const capacity = 2 * (length + count);
-    const start = capacity < 2 ** 30 ? this.#vm.c.malloc(capacity) : 0;
+    const start = capacity < capacityLimit ? this.#vm.c.malloc(capacity) : 0;
     if (start === 0) throw outOfMemoryError();
     this.#vm.bytes.copyWithin(start, this.start, this.end);
     this.release();
@@ -75,6 +77,7 @@ export class Output {
   }
 
   addByte(byte: number): void {
+    // Reserve before reading `bytes`, because growing the memory replaces that view.
     const at = this.reserve(1);
     this.#vm.bytes[at] = byte;
   }

@@ -13,6 +13,9 @@ export interface RedisVersion {
  *
  * - `ask(name, ...)` calls `LuaHost.callFunction`.
  * - `single(field, convert)` creates a function that wraps a string in a one-field table, such as `{ ok = text }`.
+ * - `isBytecode` looks for the escape character (27) that starts precompiled code.
+ * - `fraction - fraction == 0` tests whether a number is finite.
+ * - `explain` searches the call stack for the innermost frame in the user's code. `=redis` names the prelude itself.
  * - Standard functions are copied to locals, because the globals are removed here or can be replaced by a script. The
  *   inserted `structLibrary` and `functionPrelude` use these locals too.
  */

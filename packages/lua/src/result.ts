@@ -8,13 +8,13 @@ import type { Vm } from './vm.js';
 
 /** The fields that mark a typed reply, in the order that Redis checks them. */
 const typedFields = [
-  ['err', LuaType.string],
-  ['ok', LuaType.string],
-  ['double', LuaType.number],
-  ['map', LuaType.table],
-  ['set', LuaType.table],
-  ['big_number', LuaType.string],
-  ['verbatim_string', LuaType.table],
+  { name: 'err', type: LuaType.string },
+  { name: 'ok', type: LuaType.string },
+  { name: 'double', type: LuaType.number },
+  { name: 'map', type: LuaType.table },
+  { name: 'set', type: LuaType.table },
+  { name: 'big_number', type: LuaType.string },
+  { name: 'verbatim_string', type: LuaType.table },
 ] as const;
 
 const maxDepth = 1_000;
@@ -35,7 +35,7 @@ export class ResultReader<Typed> {
   constructor(vm: Vm, converters: LuaConverters<Typed>) {
     this.#vm = vm;
     this.#converters = converters;
-    this.#fieldNameAddresses = typedFields.map(([field]) => vm.intern(field));
+    this.#fieldNameAddresses = typedFields.map(({ name }) => vm.intern(name));
   }
 
   /** Converts the value on top of the stack, and removes it. */
@@ -50,6 +50,7 @@ export class ResultReader<Typed> {
     const type = vm.typeAt(slot);
     const bytes = type === LuaType.string ? vm.lengthAt(slot) : 0;
     this.#resultBytes += valueOverheadBytes + bytes;
+    // The first comparison avoids reading `extraAllowedBytes`, which calls the host, for every value.
     if (this.#resultBytes > maxBytes && this.#resultBytes > maxBytes + vm.extraAllowedBytes) throw outOfMemoryError();
     spend(replyBytesPerValue);
     // Count the work towards the time limit: one unit per value, and one per 256 bytes.
@@ -63,27 +64,28 @@ export class ResultReader<Typed> {
     return result;
   }
 
+  /** Converts the table on top of the stack, and leaves it there. */
   #readTable(L: State, depth: number): LuaResult<Typed> {
     const vm = this.#vm;
     const { c } = vm;
-    const table = vm.stackSize(L);
-    if (depth > maxDepth || !c.lua_checkstack(L, 8)) {
+    const tableIndex = vm.stackSize(L);
+    if (depth > maxDepth || !c.lua_checkstack(L, /* slots */ 8)) {
       setError(vm, L, 'ERR reached lua stack limit');
       c.lua_error(L);
     }
     // A table without a hash part has no named fields.
-    const fieldCount = vm.mayHaveHashEntries(vm.slot(L, table)) ? typedFields.length : 0;
+    const fieldCount = vm.mayHaveHashEntries(vm.slot(L, tableIndex)) ? typedFields.length : 0;
     for (let at = 0; at < fieldCount; at++) {
       const field = typedFields[at]!;
-      const hasField = this.#pushField(L, table, this.#fieldNameAddresses[at]!) === field[1];
-      const result = hasField ? this.#readTypedValue(L, field[0], depth) : undefined;
-      vm.pop(L, vm.stackSize(L) - table);
+      const hasField = this.#pushField(L, tableIndex, this.#fieldNameAddresses[at]!) === field.type;
+      const result = hasField ? this.#readTypedValue(L, field.name, depth) : undefined;
+      vm.pop(L, vm.stackSize(L) - tableIndex);
       if (result !== undefined) return result;
     }
     // Any other table is an array, which ends at its first nil.
     const items: LuaResult<Typed>[] = [];
     for (;;) {
-      vm.pushTableItem(L, table, items.length + 1);
+      vm.pushTableItem(L, tableIndex, items.length + 1);
       if (vm.typeAt(vm.slot(L, -1)) === LuaType.nil) break;
       items.push(this.#readValue(L, depth + 1));
     }
@@ -92,10 +94,10 @@ export class ResultReader<Typed> {
   }
 
   /** Pushes a table's field and returns its Lua type. */
-  #pushField(L: State, table: number, name: number): number {
+  #pushField(L: State, tableIndex: number, nameAddress: number): number {
     const vm = this.#vm;
-    vm.c.lua_pushstring(L, name);
-    vm.c.lua_rawget(L, table);
+    vm.c.lua_pushstring(L, nameAddress);
+    vm.c.lua_rawget(L, tableIndex);
     return vm.typeAt(vm.slot(L, -1));
   }
 
@@ -125,9 +127,11 @@ export class ResultReader<Typed> {
   /** Maps the entries of the table on top of the stack. `convert` receives each key and must pop its value. */
   #readEntries<Entry>(L: State, depth: number, convert: (key: LuaResult<Typed>) => Entry): Entry[] {
     const { c } = this.#vm;
-    const table = this.#vm.stackSize(L);
+    const tableIndex = this.#vm.stackSize(L);
     const entries: Entry[] = [];
-    for (c.lua_pushnil(L); c.lua_next(L, table); ) {
+    c.lua_pushnil(L);
+    while (c.lua_next(L, tableIndex)) {
+      // Convert a copy of the key, because `lua_next` needs the original.
       c.lua_pushvalue(L, -2);
       entries.push(convert(this.#readValue(L, depth + 1)));
     }

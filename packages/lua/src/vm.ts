@@ -11,7 +11,7 @@ import { Output } from './output.js';
 const maxHeapBytes = 63 * 1_048_576;
 /** The maximum extra memory for a script that accesses a large amount of stored data. */
 const maxAddedBytes = Math.max(0, hostLimits().request.luaBytes - maxHeapBytes);
-const growthBytes = 4_194_304;
+const minGrowthBytes = 4_194_304;
 const pageBytes = 65_536;
 /** The units of work ("fuel") allowed between calls to `poll`. They last for tens of microseconds. */
 export const fullFuel = 2_000;
@@ -44,7 +44,7 @@ export class Vm extends Memory {
   hasGrown = false;
   /** The memory size of a new instance. */
   readonly initialBytes: number;
-  /** The address of `string.stringFormatAddress`. */
+  /** The C function pointer of Lua's `string.format`. */
   stringFormatAddress = 0;
   readonly #internedAddresses = new Map<string, number>();
   #internedStringsEnd = internedStringsStart;
@@ -78,7 +78,7 @@ export class Vm extends Memory {
     this.c = this.#instantiate();
     this.bytes.set(texts, internedStringsStart);
     this.hasGrown = false;
-    this.#fillTable();
+    this.#installCallbacks();
   }
 
   /** Resets the stack, output and fuel, which an interrupted run may have left in any state. */
@@ -123,7 +123,7 @@ export class Vm extends Memory {
   /** Adds the registered callbacks to the module's function table. Call it once, after the last `registerCallback`. */
   link(): void {
     this.#wrappedCallbacks = wrapCallbacks(this.#callbacks);
-    this.#fillTable();
+    this.#installCallbacks();
   }
 
   /** Interns a constant C string and returns its address. Never pass script data, because the memory is not freed. */
@@ -167,23 +167,24 @@ export class Vm extends Memory {
   numberText(L: State, number: number, digits: number): string {
     if (isWrittenInFull(number, digits)) return String(number);
     const { c } = this;
-    c.luaL_checkstack(L, 3, this.intern('too many arguments'));
-    c.lua_pushcclosure(L, this.stringFormatAddress, 0);
+    c.luaL_checkstack(L, /* slots */ 3, this.intern('too many arguments'));
+    c.lua_pushcclosure(L, this.stringFormatAddress, /* upvalues */ 0);
     c.lua_pushstring(L, this.intern(`%.${digits}g`));
     this.pushNumber(L, number);
-    c.lua_call(L, 2, 1);
+    c.lua_call(L, /* args */ 2, /* results */ 1);
     const slot = this.slot(L, -1);
     this.pop(L, 1);
     return this.latin1(this.textAt(slot), this.lengthAt(slot));
   }
 
-  #fillTable(): void {
+  #installCallbacks(): void {
     const table = this.c.__indirect_function_table;
     for (const callback of this.#wrappedCallbacks) table.set(table.grow(1), callback);
   }
 
   #instantiate(): CApi {
     wasmModule ??= new WebAssembly.Module(readFileSync(new URL('./lua.wasm', import.meta.url)));
+    // Caches lookups in the function table, by C function pointer.
     const protectedFunctions: ((L: State, data: number) => void)[] = [];
     const hostImports: Readonly<Record<string, (...args: [number, number, number]) => unknown>> = {
       refuel: () => {
@@ -197,11 +198,11 @@ export class Vm extends Memory {
         throw longJump;
       },
       // Emscripten calls this to run a function that may `longjmp`, as in a protected Lua call.
-      invoke_vii: (run, L, data) => {
+      invoke_vii: (pointer, L, data) => {
         const top = c.stackSave();
         try {
-          protectedFunctions[run] ??= c.__indirect_function_table.get(run);
-          protectedFunctions[run]!(L, data);
+          protectedFunctions[pointer] ??= c.__indirect_function_table.get(pointer);
+          protectedFunctions[pointer]!(L, data);
         } catch (error) {
           // Scripts may catch only Lua errors. Others can interrupt the allocator or collector and corrupt the heap.
           if (error !== longJump) throw error;
@@ -238,7 +239,7 @@ export class Vm extends Memory {
     const maxBytes = layout.heap + maxHeapBytes + this.extraAllowedBytes;
     if (requestedBytes > maxBytes) return false;
     const { memory } = this.c;
-    const targetBytes = Math.min(maxBytes, requestedBytes + Math.max(growthBytes, requestedBytes / 8));
+    const targetBytes = Math.min(maxBytes, requestedBytes + Math.max(minGrowthBytes, requestedBytes / 8));
     memory.grow(Math.ceil((targetBytes - this.bytes.length) / pageBytes));
     this.hasGrown = true;
     this.setViews(memory.buffer);

@@ -106,20 +106,25 @@ export class Reader {
    */
   instruction(): Uint8Array {
     const start = this.#at;
-    const first = this.byte();
-    const within = (low: number, high: number): boolean => first >= low && first <= high;
+    const opcode = this.byte();
+    const within = (low: number, high: number): boolean => opcode >= low && opcode <= high;
     // br_table
-    if (first === 0x0e) this.#skipNumbers(this.number() + 1);
+    if (opcode === 0x0e) this.#skipNumbers(this.number() + 1);
     // f32.const and f64.const
-    else if (within(0x43, 0x44)) this.take(first === 0x43 ? 4 : 8);
+    else if (within(0x43, 0x44)) this.take(opcode === 0x43 ? 4 : 8);
     // call_indirect, loads and stores
-    else if (first === 0x11 || within(0x28, 0x3e)) this.#skipNumbers(2);
+    else if (opcode === 0x11 || within(0x28, 0x3e)) this.#skipNumbers(2);
     // Blocks, branches, call, variables, memory.size and integer constants
-    else if (within(0x02, 0x04) || within(0x0c, 0x0d) || within(0x20, 0x24) || [0x10, 0x3f, 0x41, 0x42].includes(first))
+    else if (
+      within(0x02, 0x04) ||
+      within(0x0c, 0x0d) ||
+      within(0x20, 0x24) ||
+      [0x10, 0x3f, 0x41, 0x42].includes(opcode)
+    )
       this.#skipNumbers(1);
     // Control, drop, select and numeric instructions have no operands.
-    else if (![0x00, 0x01, 0x05, 0x0b, 0x0f, 0x1a, 0x1b].includes(first) && !within(0x45, 0xc4))
-      throw new Error(`unknown instruction 0x${first.toString(16)}`);
+    else if (![0x00, 0x01, 0x05, 0x0b, 0x0f, 0x1a, 0x1b].includes(opcode) && !within(0x45, 0xc4))
+      throw new Error(`unknown instruction 0x${opcode.toString(16)}`);
     return this.#bytes.subarray(start, this.#at);
   }
 

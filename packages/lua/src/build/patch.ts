@@ -58,25 +58,26 @@ export function patch(module: Uint8Array): Uint8Array {
   let output = [...header];
   // The parameter count of each function type, and the type of each function that the module defines.
   let parameterCounts: readonly number[] = [];
-  let types: readonly number[] = [];
+  let typeIndexes: readonly number[] = [];
   // Imports take the first function indexes, so the defined functions are numbered after them.
-  let imported = 0;
+  let importCount = 0;
   while (!input.isAtEnd) {
     const id = input.byte();
     const bytes = input.sized();
     const section = new Reader(bytes);
-    let items: readonly Code[] | undefined;
+    // Stays undefined for a section that is copied unchanged.
+    let patchedItems: readonly Code[] | undefined;
     if (id === Section.type) parameterCounts = section.vector(() => readParameterCount(section));
-    if (id === Section.function) types = section.vector(() => section.number());
+    if (id === Section.function) typeIndexes = section.vector(() => section.number());
     if (id === Section.import) {
-      items = section.vector((at) => patchImport(section, at));
-      imported = items.length;
+      patchedItems = section.vector((at) => patchImport(section, at));
+      importCount = patchedItems.length;
     }
     if (id === Section.code)
-      items = section.vector((at) =>
-        withLengthPrefix(patchBody(section.sized(), imported + at, parameterCounts[types[at]!]!)),
+      patchedItems = section.vector((at) =>
+        withLengthPrefix(patchBody(section.sized(), importCount + at, parameterCounts[typeIndexes[at]!]!)),
       );
-    output = output.concat(id, withLengthPrefix(items ? encodeVector(items) : [...bytes]));
+    output = output.concat(id, withLengthPrefix(patchedItems ? encodeVector(patchedItems) : [...bytes]));
   }
   return Uint8Array.from(output);
 }
@@ -96,35 +97,39 @@ function patchImport(section: Reader, index: number): Code {
   return [
     ...encodeName('host'),
     ...encodeName(hostName ?? Buffer.from(field).toString()),
+    // Copy the import's kind and type index.
     section.byte(),
     ...encodeUnsigned(section.number()),
   ];
 }
 
-/** Returns the patched body of function `index`, which takes `parameters` arguments. */
-function patchBody(body: Uint8Array, index: number, parameters: number): Code {
+/** Returns the patched body of function `index`, which takes `parameterCount` arguments. */
+function patchBody(body: Uint8Array, index: number, parameterCount: number): Code {
   const input = new Reader(body);
   // Locals are declared in groups, each with a count and a type. The iteration counter is appended as the last local.
   const locals = input.vector(() => [input.number(), input.byte()] as const);
-  const inLoop = countIteration(locals.reduce((sum, [count]) => sum + count, parameters));
+  const loopPrologue = countIteration(locals.reduce((sum, [count]) => sum + count, parameterCount));
   const output = encodeVector([...locals.map(([count, type]) => [...encodeUnsigned(count), type]), [1, i32]]);
   const fastPath = fastPaths.get(index);
   if (fastPath !== undefined) {
-    const args = Array.from({ length: parameters }, (_, at) => code.get(at)).flat();
+    // In C: `if (fastPath(arguments)) return 1;`
+    const args = Array.from({ length: parameterCount }, (_, at) => code.get(at)).flat();
     output.push(...code.when([...args, ...code.call(fastPath)], [...code.i32(1), op.return]));
   }
-  const functionEdits = edits.filter((edit) => edit.function === index).map((edit) => ({ ...edit, found: 0 }));
-  const setsStack = code.setGlobal(stackPointer);
+  const functionEdits = edits.filter((edit) => edit.function === index).map((edit) => ({ ...edit, matchCount: 0 }));
+  const setStackPointer = code.setGlobal(stackPointer);
   while (!input.isAtEnd) {
     const instruction = input.instruction();
     const matches = (other: Code): boolean => other.every((byte, at) => instruction[at] === byte);
     const edit = functionEdits.find((candidate) => matches(candidate.instruction));
-    if (edit) edit.found++;
-    output.push(...(edit && (edit.found === 1 || !edit.isFirstOnly) ? edit.replacement : instruction));
-    if (instruction[0] === op.loop) output.push(...inLoop);
-    if (matches(setsStack)) output.push(...guardStack);
+    if (edit) edit.matchCount++;
+    const shouldReplace = edit !== undefined && (edit.matchCount === 1 || !edit.isFirstOnly);
+    output.push(...(shouldReplace ? edit.replacement : instruction));
+    if (instruction[0] === op.loop) output.push(...loopPrologue);
+    if (matches(setStackPointer)) output.push(...guardStack);
   }
-  for (const { instruction, count, found } of functionEdits)
-    if (found !== count) throw new Error(`function ${index} has [${instruction}] ${found} times instead of ${count}`);
+  for (const { instruction, count, matchCount } of functionEdits)
+    if (matchCount !== count)
+      throw new Error(`function ${index} has [${instruction}] ${matchCount} times instead of ${count}`);
   return output;
 }

@@ -18,7 +18,10 @@ const numeral = /^[-+]?(?:0x[\da-f]+\.?[\da-f]*(?:p[-+]?\d+)?|(?:\d+\.?\d*|\.\d+
 const endsNumber = (byte: number): boolean =>
   byte <= 0x20 || byte === Char.comma || byte === Char.arrayEnd || byte === Char.objectEnd;
 
-/** Implements `cjson.decode`. As in Redis, strings may contain control characters. Relies on Lua's NUL terminator. */
+/**
+ * Implements `cjson.decode`. As in Redis, strings may contain control characters. Relies on Lua's NUL terminator.
+ * The calls to `spendFuel` estimate the work done, so that the script's time limit is checked during a long input.
+ */
 export class JsonDecoder {
   readonly #vm: Vm;
   readonly #nullName: number;
@@ -36,7 +39,7 @@ export class JsonDecoder {
   /** Parses the first argument and pushes its value. Returns 1, the number of results. */
   decode(L: State): number {
     this.#settingsIndex = settingsIndexOf(this.#vm, L);
-    this.#start = this.#at = this.#vm.c.luaL_checklstring(L, 1, 0);
+    this.#start = this.#at = this.#vm.c.luaL_checklstring(L, 1, /* lengthPointer */ 0);
     this.#parseValue(L, /* depth */ 1);
     if (this.#skipSpaceAndPeek() !== 0) this.#failUnexpected(L, 'the end');
     return 1;
@@ -68,11 +71,11 @@ export class JsonDecoder {
     const { c } = vm;
     const closingByte = isObject ? Char.objectEnd : Char.arrayEnd;
     this.#at++;
-    if (depth > this.#setting(Setting.maxDecodedDepth) || !c.lua_checkstack(L, 4))
+    if (depth > this.#setting(Setting.maxDecodedDepth) || !c.lua_checkstack(L, /* slots */ 4))
       vm.fail(L, `Found too many nested data structures (${depth}) at character ${this.#at - this.#start}`);
     c.lua_createtable(L, 0, 0);
     if (this.#skipSpaceAndPeek() !== closingByte)
-      for (let position = 1; ; position++, this.#at++) {
+      for (let position = 1; ; position++) {
         if (isObject) this.#parseKey(L);
         this.#parseValue(L, depth + 1);
         if (isObject) c.lua_rawset(L, -3);
@@ -80,6 +83,7 @@ export class JsonDecoder {
         const next = this.#skipSpaceAndPeek();
         if (next === closingByte) break;
         if (next !== Char.comma) this.#failUnexpected(L, isObject ? 'comma or object end' : 'comma or array end');
+        this.#at++;
       }
     this.#at++;
   }
@@ -120,8 +124,9 @@ export class JsonDecoder {
   /** Pushes a string and returns its token name. `expected` describes the expected token in error messages. */
   #parseString(L: State, expected: string): string {
     const vm = this.#vm;
-    const first = ++this.#at;
-    for (vm.output.clear(); ; this.#parseEscape(L, expected)) {
+    const contentStart = ++this.#at;
+    vm.output.clear();
+    for (;;) {
       const { bytes } = vm;
       const runStart = this.#at;
       let end = runStart;
@@ -131,7 +136,7 @@ export class JsonDecoder {
       vm.spendFuel(1 + ((end - runStart) >> 4));
       if (byte === 0) this.#fail(L, expected, 'unexpected end of string');
       // A string without escapes is pushed directly from the input.
-      if (byte === Char.quote && runStart === first) {
+      if (byte === Char.quote && runStart === contentStart) {
         vm.c.lua_pushlstring(L, runStart, end - runStart);
         break;
       }
@@ -140,6 +145,7 @@ export class JsonDecoder {
         vm.output.push(L);
         break;
       }
+      this.#parseEscape(L, expected);
     }
     this.#at++;
     return 'T_STRING';
@@ -158,14 +164,17 @@ export class JsonDecoder {
     const unit = this.#unitAt(this.#at);
     // A high surrogate must be followed by a low surrogate, and a low surrogate must not stand alone.
     const isPair = unit >> 10 === 0xd800 >> 10;
-    const low = isPair ? this.#unitAt(this.#at + 6) : unit;
-    if (unit < 0 || (low >> 10 === 0xdc00 >> 10) !== isPair) this.#fail(L, expected, 'invalid unicode escape code');
+    const lastUnit = isPair ? this.#unitAt(this.#at + 6) : unit;
+    const endsWithLowSurrogate = lastUnit >> 10 === 0xdc00 >> 10;
+    if (unit < 0 || endsWithLowSurrogate !== isPair) this.#fail(L, expected, 'invalid unicode escape code');
     this.#at += isPair ? 12 : 6;
-    const code = isPair ? 0x1_0000 + (((unit & 0x3ff) << 10) | (low & 0x3ff)) : unit;
+    const codePoint = isPair ? 0x1_0000 + (((unit & 0x3ff) << 10) | (lastUnit & 0x3ff)) : unit;
     // In UTF-8, the lead byte starts with a set bit for each byte of the sequence, and each further byte holds 6 bits.
-    let continuationBytes = Number(code >= 0x80) + Number(code >= 0x800) + Number(code >= 0x1_0000);
-    output.addByte(continuationBytes === 0 ? code : (0xff80 >> continuationBytes) | (code >> (6 * continuationBytes)));
-    while (continuationBytes-- > 0) output.addByte(0x80 | ((code >> (6 * continuationBytes)) & 0x3f));
+    let continuationBytes = Number(codePoint >= 0x80) + Number(codePoint >= 0x800) + Number(codePoint >= 0x1_0000);
+    output.addByte(
+      continuationBytes === 0 ? codePoint : (0xff80 >> continuationBytes) | (codePoint >> (6 * continuationBytes)),
+    );
+    while (continuationBytes-- > 0) output.addByte(0x80 | ((codePoint >> (6 * continuationBytes)) & 0x3f));
   }
 
   /** The value of `\uXXXX`, or -1. */
@@ -192,10 +201,10 @@ export class JsonDecoder {
     const start = this.#at;
     const digitsStart = bytes[start] === Char.minus ? start + 1 : start;
     const second = bytes[digitsStart + 1]!;
-    const isInvalid =
+    const isNonstandard =
       !isDigit(bytes[digitsStart]) ||
       (bytes[digitsStart] === Char.zero && (isDigit(second) || (second | lowercaseBit) === letterX));
-    if (isInvalid && !this.#setting(Setting.decodesInvalid)) this.#fail(L, expected, 'invalid number');
+    if (isNonstandard && !this.#setting(Setting.decodesInvalid)) this.#fail(L, expected, 'invalid number');
     let end = digitsStart;
     let integer = 0;
     for (; isDigit(bytes[end]) && end - digitsStart < maxExactDigits; end++)
@@ -214,9 +223,9 @@ export class JsonDecoder {
     return 'T_NUMBER';
   }
 
-  #convertInC(L: State, text: number, length: number): number {
+  #convertInC(L: State, address: number, length: number): number {
     const vm = this.#vm;
-    vm.c.lua_pushlstring(L, text, length);
+    vm.c.lua_pushlstring(L, address, length);
     const number = vm.c.lua_tonumber(L, -1);
     vm.pop(L, 1);
     return number;
@@ -225,6 +234,7 @@ export class JsonDecoder {
   /** Raises an error that names the next token. */
   #failUnexpected(L: State, expected: string): never {
     const at = this.#at;
+    // Parse a scalar only to learn its token name, then rewind so that the error points at its start.
     const name =
       punctuationNames[punctuation.indexOf(String.fromCharCode(this.#vm.bytes[at]!))] ?? this.#parseScalar(L, expected);
     this.#at = at;

@@ -13,6 +13,7 @@ const escapes = Array.from({ length: 256 }, (_, byte) => {
   if (escapeIndex !== -1) return `\\${escapeLetters[escapeIndex]}`;
   return byte < 0x20 || byte === 0x7f ? `\\u${byte.toString(16).padStart(4, '0')}` : '';
 });
+/** 1 for each byte that needs no escape. */
 const isPlain = Uint8Array.from(escapes, (text) => Number(text === ''));
 const maxEscapeBytes = 6;
 /** Strings are encoded in parts of this length, so that the script's time limit can be checked between parts. */
@@ -60,12 +61,13 @@ export class JsonEncoder {
     const end = from + vm.lengthAt(slot);
     output.addByte(Char.quote);
     while (from < end) {
-      const stop = Math.min(end, from + partBytes);
-      output.ensureCapacity(maxEscapeBytes * (stop - from));
-      vm.spendFuel((stop - from) >> 4);
+      const partEnd = Math.min(end, from + partBytes);
+      output.ensureCapacity(maxEscapeBytes * (partEnd - from));
+      vm.spendFuel((partEnd - from) >> 4);
+      // Read the view only now, because growing the output can replace it.
       const { bytes } = vm;
       let to = output.end;
-      for (; from < stop; from++) {
+      for (; from < partEnd; from++) {
         const byte = bytes[from]!;
         if (isPlain[byte]) bytes[to++] = byte;
         else for (let i = 0, text = escapes[byte]!; i < text.length; i++) bytes[to++] = text.charCodeAt(i);
@@ -87,32 +89,32 @@ export class JsonEncoder {
   #writeTable(L: State, depth: number): void {
     const vm = this.#vm;
     const { c, output } = vm;
-    if (depth > this.#setting(Setting.maxDepth) || !c.lua_checkstack(L, 4))
+    if (depth > this.#setting(Setting.maxDepth) || !c.lua_checkstack(L, /* slots */ 4))
       vm.fail(L, `Cannot serialise, excessive depth (${depth})`);
-    const table = vm.stackSize(L);
-    const length = this.#checkArrayLength(L, table);
-    if (length === 0) return this.#writeObject(L, table, depth);
+    const tableIndex = vm.stackSize(L);
+    const length = this.#checkArrayLength(L, tableIndex);
+    if (length === 0) return this.#writeObject(L, tableIndex, depth);
     for (let position = 1; position <= length; position++) {
       output.addByte(position === 1 ? Char.arrayBegin : Char.comma);
-      vm.pushTableItem(L, table, position);
+      vm.pushTableItem(L, tableIndex, position);
       this.#writeValue(L, depth + 1);
     }
     output.addByte(Char.arrayEnd);
   }
 
-  #writeObject(L: State, table: number, depth: number): void {
+  #writeObject(L: State, tableIndex: number, depth: number): void {
     const vm = this.#vm;
     const { c, output } = vm;
     output.addByte(Char.objectBegin);
     c.lua_pushnil(L);
-    for (let count = 0; c.lua_next(L, table); count++) {
+    for (let count = 0; c.lua_next(L, tableIndex); count++) {
       if (count > 0) output.addByte(Char.comma);
-      const key = vm.slot(L, -2);
-      const type = vm.typeAt(key);
-      if (type === LuaType.string) this.#writeString(key);
+      const keySlot = vm.slot(L, -2);
+      const type = vm.typeAt(keySlot);
+      if (type === LuaType.string) this.#writeString(keySlot);
       else if (type === LuaType.number) {
         output.addByte(Char.quote);
-        this.#writeNumber(L, vm.numberAt(key));
+        this.#writeNumber(L, vm.numberAt(keySlot));
         output.addByte(Char.quote);
       } else this.#fail(L, type, 'table key must be a number or string');
       output.addByte(Char.colon);
@@ -122,20 +124,24 @@ export class JsonEncoder {
   }
 
   /**
-   * Returns the array length of the table at stack index `table`, or 0 if it must be encoded as an object. Raises an
+   * Returns the array length of the table at `tableIndex`, or 0 if it must be encoded as an object. Raises an
    * error for an excessively sparse array, unless `Setting.convertsSparse` is on.
    */
-  #checkArrayLength(L: State, table: number): number {
+  #checkArrayLength(L: State, tableIndex: number): number {
     const vm = this.#vm;
     let highestKey = 0;
     let count = 0;
-    for (vm.c.lua_pushnil(L); vm.c.lua_next(L, table); vm.pop(L, 1), count++) {
+    vm.c.lua_pushnil(L);
+    while (vm.c.lua_next(L, tableIndex)) {
       const position = readKeyPosition(vm, L);
       if (position === 0) {
+        // The key is not a positive integer. Pop it and its value to end the iteration.
         vm.pop(L, 2);
         return 0;
       }
       highestKey = Math.max(highestKey, position);
+      vm.pop(L, 1);
+      count++;
     }
     const ratio = this.#setting(Setting.sparseRatio);
     const isDense = ratio === 0 || highestKey <= this.#setting(Setting.sparseSafe) || highestKey <= ratio * count;

@@ -6,8 +6,10 @@ import type { Vm } from '../vm.js';
  * restoring the memory image also resets the settings.
  */
 export const Setting = {
+  /** The nesting limit of `encode`. */
   maxDepth: 0,
   maxDecodedDepth: 1,
+  /** The significant digits of an encoded number. */
   digits: 2,
   /**
    * Whether an excessively sparse array is encoded as an object instead of raising an error. An array is excessively
@@ -18,6 +20,7 @@ export const Setting = {
   sparseSafe: 5,
   /** One of `NonFinitePolicy`. */
   invalidNumbers: 6,
+  /** Whether `decode` accepts numbers that JSON forbids, such as NaN and hexadecimal numbers. */
   decodesInvalid: 7,
   /** Accepted for compatibility, but has no effect. */
   keepsBuffer: 8,
@@ -26,6 +29,9 @@ export type Setting = (typeof Setting)[keyof typeof Setting];
 
 /** The default values, indexed by `Setting`. */
 export const defaultSettings: readonly number[] = [1_000, 1_000, 14, 0, 2, 10, 0, 1, 1];
+
+/** An option name is truncated to this length, because an error message may repeat it. */
+const maxOptionBytes = 100;
 
 /** What `encode` does with NaN and the infinities. */
 export const NonFinitePolicy = { refused: 0, written: 1, null: 2 } as const;
@@ -59,7 +65,7 @@ export function settingFunctions(vm: Vm): Readonly<Record<string, LuaFunction>> 
       const type = vm.c.lua_type(L, 1);
       if (type === LuaType.boolean) vm.words[at] = vm.c.lua_toboolean(L, 1);
       else if (type > LuaType.nil) {
-        const name = vm.latin1(vm.c.luaL_checklstring(L, 1, 0), Math.min(100, vm.lengthAt(vm.slot(L, 1))));
+        const name = vm.latin1(vm.c.luaL_checklstring(L, 1, 0), Math.min(maxOptionBytes, vm.lengthAt(vm.slot(L, 1))));
         if (!names.includes(name)) vm.failArgument(L, 1, `invalid option '${name}'`);
         vm.words[at] = names.indexOf(name);
       }
@@ -70,8 +76,8 @@ export function settingFunctions(vm: Vm): Readonly<Record<string, LuaFunction>> 
     };
   const sparseAccessors = [
     choiceAccessor(Setting.convertsSparse),
-    integerAccessor(Setting.sparseRatio, 0, maxInteger, 2),
-    integerAccessor(Setting.sparseSafe, 0, maxInteger, 3),
+    integerAccessor(Setting.sparseRatio, 0, maxInteger, /* index */ 2),
+    integerAccessor(Setting.sparseSafe, 0, maxInteger, /* index */ 3),
   ];
   return {
     encode_max_depth: integerAccessor(Setting.maxDepth, 1, maxInteger),
@@ -83,7 +89,7 @@ export function settingFunctions(vm: Vm): Readonly<Record<string, LuaFunction>> 
     encode_sparse_array: (L) => {
       // Pad missing arguments with nil, so that one accessor's result is not read as the next accessor's argument.
       vm.c.lua_settop(L, sparseAccessors.length);
-      for (const set of sparseAccessors) set(L);
+      for (const accessor of sparseAccessors) accessor(L);
       return sparseAccessors.length;
     },
   };

@@ -12,7 +12,24 @@ function sizeExponent(value: number): number {
   return value < 2 ** 32 ? 2 : 3;
 }
 
-/** Implements `cmsgpack.pack`. The hexadecimal constants are MessagePack's type tags. All numbers are big-endian. */
+/** MessagePack's type tags. The wider forms of a type have consecutive tags, so `uint8 + 1` is uint16. */
+const Tag = {
+  fixmap: 0x80,
+  fixarray: 0x90,
+  fixstr: 0xa0,
+  nil: 0xc0,
+  false: 0xc2,
+  true: 0xc3,
+  float32: 0xca,
+  float64: 0xcb,
+  uint8: 0xcc,
+  int8: 0xd0,
+  str8: 0xd9,
+  array16: 0xdc,
+  map16: 0xde,
+} as const;
+
+/** Implements `cmsgpack.pack`. All numbers are big-endian. */
 export class Packer {
   readonly #vm: Vm;
   readonly #tooDeepMessageAddress: number;
@@ -22,6 +39,7 @@ export class Packer {
     this.#tooDeepMessageAddress = vm.intern('a table is nested too deep');
   }
 
+  /** Encodes all arguments into one string and pushes it. Returns 1, the number of results. */
   pack(L: State): number {
     const vm = this.#vm;
     const count = vm.stackSize(L);
@@ -42,55 +60,60 @@ export class Packer {
     const type = vm.typeAt(slot);
     if (type === LuaType.number) this.#writeNumber(vm.numberAt(slot));
     else if (type === LuaType.string) this.#writeString(vm.textAt(slot), vm.lengthAt(slot));
-    else if (type === LuaType.boolean) vm.output.addByte(vm.isTrueAt(slot) ? 0xc3 : 0xc2);
+    else if (type === LuaType.boolean) vm.output.addByte(vm.isTrueAt(slot) ? Tag.true : Tag.false);
     else if (type === LuaType.table && depth < maxDepth) this.#writeTable(L, depth);
-    else vm.output.addByte(0xc0);
+    else vm.output.addByte(Tag.nil);
     vm.pop(L, 1);
   }
 
-  #writeString(text: number, length: number): void {
-    const size = sizeExponent(length);
-    if (length < 32) this.#vm.output.addByte(0xa0 + length);
-    else this.#writeInteger(0xd9 + size, length, 1 << size);
-    this.#vm.output.addRange(text, length);
+  #writeString(address: number, length: number): void {
+    const exponent = sizeExponent(length);
+    if (length < 32) this.#vm.output.addByte(Tag.fixstr + length);
+    else this.#writeInteger(Tag.str8 + exponent, length, 1 << exponent);
+    this.#vm.output.addRange(address, length);
   }
 
   #writeNumber(number: number): void {
     const vm = this.#vm;
     if (!Number.isInteger(number) || number >= 2 ** 63 || number < -(2 ** 63)) {
       const isSingle = Math.fround(number) === number || Number.isNaN(number);
-      const at = this.#writeTag(isSingle ? 0xca : 0xcb, isSingle ? 4 : 8);
+      const at = this.#writeTag(isSingle ? Tag.float32 : Tag.float64, isSingle ? 4 : 8);
       return isSingle ? vm.view.setFloat32(at, number) : vm.view.setFloat64(at, number);
     }
+    // A small integer (fixint) is its own tag.
     if (number >= -32 && number < 128) return vm.output.addByte(number);
     // A negative number needs one more bit, for its sign.
     const magnitude = number >= 0 ? number : -2 * number - 1;
-    const size = sizeExponent(magnitude);
-    this.#writeInteger((number >= 0 ? 0xcc : 0xd0) + size, number, 1 << size);
+    const exponent = sizeExponent(magnitude);
+    this.#writeInteger((number >= 0 ? Tag.uint8 : Tag.int8) + exponent, number, 1 << exponent);
   }
 
   /** Writes a table as an array if its keys are 1 to its size, and otherwise as a map. */
   #writeTable(L: State, depth: number): void {
     const vm = this.#vm;
     const { c } = vm;
-    const table = vm.stackSize(L);
+    const tableIndex = vm.stackSize(L);
     let count = 0;
     let highestKey = 0;
-    c.luaL_checkstack(L, 4, this.#tooDeepMessageAddress);
+    c.luaL_checkstack(L, /* slots */ 4, this.#tooDeepMessageAddress);
     // A key that is not a positive integer counts as infinity, which forces a map.
-    for (c.lua_pushnil(L); c.lua_next(L, table); vm.pop(L, 1), count++)
+    c.lua_pushnil(L);
+    while (c.lua_next(L, tableIndex)) {
       highestKey = Math.max(highestKey, readKeyPosition(vm, L) || Number.POSITIVE_INFINITY);
+      vm.pop(L, 1);
+      count++;
+    }
     if (highestKey === count) {
-      this.#writeContainerHeader(count, 0x90, 0xdc);
+      this.#writeContainerHeader(count, Tag.fixarray, Tag.array16);
       for (let position = 1; position <= count; position++) {
-        vm.pushTableItem(L, table, position);
+        vm.pushTableItem(L, tableIndex, position);
         this.#writeValue(L, depth + 1);
       }
       return;
     }
-    this.#writeContainerHeader(count, 0x80, 0xde);
+    this.#writeContainerHeader(count, Tag.fixmap, Tag.map16);
     c.lua_pushnil(L);
-    while (c.lua_next(L, table)) {
+    while (c.lua_next(L, tableIndex)) {
       // Write a copy of the key, because `lua_next` needs the original. Then write the value.
       c.lua_pushvalue(L, -2);
       this.#writeValue(L, depth + 1);

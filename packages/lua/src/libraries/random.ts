@@ -14,6 +14,7 @@ const seedLowBits = 0x330e;
 
 /** The POSIX `lrand48` generator, so that a seed produces the same numbers as in Redis. */
 export class Rand48 {
+  /** The 48-bit state, as two 24-bit halves. */
   #high = 0;
   #low = 0;
   #isSeeded = false;
@@ -41,14 +42,15 @@ export class Rand48 {
 
 /** Replaces `math.random` and `math.randomseed`. */
 export function randomLibrary(vm: Vm, generator: Rand48): Library {
+  // `random()` returns a fraction, `random(n)` an integer from 1 to n, and `random(m, n)` an integer from m to n.
   const draw = (L: State): number => {
     const fraction = generator.next();
-    const count = vm.stackSize(L);
-    if (count === 0) return fraction;
-    if (count > 2) vm.fail(L, 'wrong number of arguments');
-    const first = count === 1 ? 1 : vm.c.luaL_checkinteger(L, 1);
-    const last = vm.c.luaL_checkinteger(L, count);
-    if (first > last) vm.failArgument(L, count, 'interval is empty');
+    const argumentCount = vm.stackSize(L);
+    if (argumentCount === 0) return fraction;
+    if (argumentCount > 2) vm.fail(L, 'wrong number of arguments');
+    const first = argumentCount === 1 ? 1 : vm.c.luaL_checkinteger(L, 1);
+    const last = vm.c.luaL_checkinteger(L, argumentCount);
+    if (first > last) vm.failArgument(L, argumentCount, 'interval is empty');
     // Truncate the interval's size to 32 bits, as the C implementation does.
     return Math.floor(fraction * ((last - first + 1) | 0)) + first;
   };
