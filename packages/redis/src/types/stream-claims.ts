@@ -139,8 +139,7 @@ export function saveConsumer(
 ): void {
   const { nowMs } = entries;
   // Permission to exceed the limit covers the whole transaction, so do not request it on behalf of earlier writes.
-  const isFirstWrite = entries.written.bytes === 0;
-  if (entries.allowOverLimit && isFirstWrite && isAlmostFull(entries)) entries.allowOverLimit();
+  if (entries.allowOverLimit && entries.written.bytes === 0 && isAlmostFull(entries)) entries.allowOverLimit();
   const existing = stream.consumer(group, consumerName);
   const shouldRecordActivity = outcome !== 'empty' || !existing || nowMs - existing.seenMs >= seenIntervalMs;
   if (shouldRecordActivity) {
