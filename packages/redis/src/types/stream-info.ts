@@ -121,7 +121,8 @@ function runXinfo(args: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): Re
   if (subcommand === 'STREAM' && groupOrFull && !isFull) throw subcommandUsageError(args);
   if (isFull && options.length > 0 && (options.length !== 2 || keywordOf(options[0]) !== 'COUNT'))
     throw subcommandUsageError(args);
-  const maxCount = options[1] ? Math.max(0, Number(requireInteger(options[1]))) : defaultFullCount;
+  const requestedCount = options[1] ? Number(requireInteger(options[1])) : defaultFullCount;
+  const maxCount = requestedCount < 0 ? defaultFullCount : requestedCount;
   if (subcommand === 'GROUPS') return listGroups(stream);
   if (subcommand === 'CONSUMERS') {
     const group = stream.group(groupOrFull!);

@@ -139,3 +139,11 @@ test('XREADGROUP does not mistake the name of a group or consumer for an option'
   assert.equal(timeoutOf('GROUP g streams BLOCK 500'), 500);
   assert.equal(timeoutOf('GROUP block c'), undefined);
 });
+
+test('XINFO STREAM FULL uses the default for a negative count, and no limit for 0', () => {
+  const run = client();
+  for (let id = 1; id <= 15; id++) run(`XADD s ${id}-0 f v`);
+  const listed = (count: number) =>
+    (run(`XINFO STREAM s FULL COUNT ${count}`) as { entries: unknown[] }).entries.length;
+  assert.deepEqual([-1, 0, 3].map(listed), [10, 15, 3]);
+});
