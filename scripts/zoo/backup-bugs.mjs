@@ -99,7 +99,7 @@ export const backupBugs = [
     episode: 'writer without storage',
     story: 'a writer without the storage serves beside the standby that has resumed',
     file: 'server/dist/backup/lease/writer-lease.js',
-    edits: [['this.remainingMs() <= 0', 'false']],
+    edits: [['this.checkRemainingMs() <= 0', 'false']],
   },
   {
     name: 'no-sign-of-life',

@@ -291,8 +291,8 @@ export const failoverBugs = [
     file: 'redis/dist/connection/resp-api.js',
     edits: [
       [
-        'isolation.availability = availability;',
-        "if (availability.kind === 'failing-over') for (const client of this.#clients.values()) client.end(); isolation.availability = availability;",
+        'this.#server.isolation.setAvailability(availability);',
+        "if (availability.kind === 'failing-over') for (const client of this.#clients.values()) client.end(); this.#server.isolation.setAvailability(availability);",
       ],
     ],
   },

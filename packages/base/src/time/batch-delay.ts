@@ -48,7 +48,7 @@ export class BatchDelay {
    * Defers a batch of `count` requests if more are expected. If this returns true, call it again in the next turn.
    * Otherwise, the batch is recorded as sent.
    */
-  expectsMore(count: number): boolean {
+  tryDefer(count: number): boolean {
     if (this.#batchSize.isMoreThan(count) && this.#turns < maxTurns) {
       const nowMs = this.#clock.monotonicMs();
       if (this.#turns === 0) this.#waitStartedAtMs = nowMs;
@@ -58,5 +58,10 @@ export class BatchDelay {
     this.#turns = 0;
     this.#batchSize.note(count);
     return false;
+  }
+
+  /** @deprecated Use `tryDefer`. */
+  expectsMore(count: number): boolean {
+    return this.tryDefer(count);
   }
 }

@@ -22,7 +22,7 @@ export class LruPolicy implements Policy {
     this.#list.remove(slot);
   }
 
-  victim(): number {
+  pickVictim(): number {
     return this.#list.head;
   }
 }

@@ -100,8 +100,8 @@ export class TinyLfuPolicy implements Policy {
   }
 
   /** Selects the entry to evict, avoiding `writtenSlot`. Also moves the window's surplus to the main region. */
-  victim(writtenSlot: number): number {
-    const victim = this.#selectVictim();
+  pickVictim(writtenSlot: number): number {
+    const victim = this.#runAdmission();
     if (victim !== writtenSlot) return victim;
     for (const list of [this.#probation, this.#protected, this.#window]) {
       const other = list.head === writtenSlot ? list.next(writtenSlot) : list.head;
@@ -110,7 +110,7 @@ export class TinyLfuPolicy implements Policy {
     return victim;
   }
 
-  #selectVictim(): number {
+  #runAdmission(): number {
     // Surplus entries of the window move to the end of probation. The last one competes with the victim.
     let candidate = -1;
     while (this.#window.length > this.#windowTarget) {

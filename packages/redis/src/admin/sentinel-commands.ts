@@ -8,8 +8,9 @@ import { RefusedCallError } from '../syntax/errors.js';
 import { type Caller, roleOf, roleReply } from './replication.js';
 
 /** Whether clients should ask another Sentinel, because this node could only report itself as the master. */
-function isDown({ isolation, isLoading }: RespServer): boolean {
-  return isolation.isIsolatedOrStuck || isLoading;
+function isDown(server: RespServer): boolean {
+  const isLoading = !server.checkReadiness();
+  return server.isolation.isIsolatedOrStuck || isLoading;
 }
 
 function runSentinel(args: Arguments, caller: Caller & Partial<Pick<RespClient, 'end'>>): RespReply {

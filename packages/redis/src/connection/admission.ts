@@ -103,7 +103,7 @@ export function admitCommand(command: RespCommand | undefined, args: Arguments, 
     throw new RespError(`NOPERM this user has no permissions to run the '${nameInError(command, args)}' command`);
   if (command.kind !== 'session' && client.server.monitors.has(client))
     throw new RespError("ERR Replica can't interact with the keyspace");
-  if (client.server.isLoading && needsData(command))
+  if (!client.server.checkReadiness() && needsData(command))
     throw new RespError(
       `LOADING dcache is starting: ${client.server.whyLoading() ?? 'the node has not joined its cluster yet, or is waiting for a leader'}`,
     );

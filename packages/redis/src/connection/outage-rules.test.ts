@@ -105,7 +105,7 @@ async function acrossNodes(before: string[], during: string[]): Promise<string> 
   await send(...before);
   await old.commitAll();
   const answered = replies();
-  old.server.isolation.availability = failingOver;
+  old.server.isolation.setAvailability(failingOver);
   await send(...during);
   assert.equal(replies(), answered);
   await new Promise<void>((resolve) => connection.move(resolve));

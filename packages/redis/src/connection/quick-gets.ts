@@ -126,7 +126,7 @@ export function isPlain(client: RespClient): boolean {
   return (
     access !== undefined &&
     database === 0 &&
-    !server.isLoading &&
+    server.checkReadiness() &&
     server.isolation.availability.kind === 'normal' &&
     !server.pause.pausesAllCommands &&
     !server.faults &&

@@ -48,8 +48,8 @@ export function hasVisibleEffects(command: RespCommand, args: Arguments, { serve
  * commands could overtake the write: the node may become ready in between, and PUBLISH works even while it is loading.
  */
 export function isWriteRejectedWhileLoading(command: RespCommand, args: Arguments, client: RespClient): boolean {
-  const { isLoading, isolation } = client.server;
-  const isRefused = isLoading || isolation.availability.reason !== undefined;
+  const { server } = client;
+  const isRefused = !server.checkReadiness() || server.isolation.availability.reason !== undefined;
   return isRefused && command.kind !== 'session' && hasVisibleEffects(command, args, client);
 }
 

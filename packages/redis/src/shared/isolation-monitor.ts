@@ -60,8 +60,8 @@ export class IsolationMonitor {
     return this.#availability;
   }
 
-  /** Also dismisses the clients if the node is now isolated, and runs the `retryLater` callbacks. */
-  set availability(availability: Availability) {
+  /** Applies a change: dismisses the clients if the node is now isolated, and runs the `retryLater` callbacks. */
+  setAvailability(availability: Availability): void {
     this.#availability = availability;
     this.#notifyClients();
   }

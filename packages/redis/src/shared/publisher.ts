@@ -201,7 +201,7 @@ export class Publisher {
   /** Sends the queued publications that no hold delays, up to the size of one batch. */
   #flush(): void {
     this.#isFlushScheduled = false;
-    if (this.#batchDelay.expectsMore(this.#queue.length)) return this.#scheduleFlush();
+    if (this.#batchDelay.tryDefer(this.#queue.length)) return this.#scheduleFlush();
     const messages: Message[] = [];
     const [firstHold = Number.POSITIVE_INFINITY] = this.#holds;
     const batch: Publication[] = [];

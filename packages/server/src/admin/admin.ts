@@ -239,7 +239,7 @@ export class Admin implements AdminHandler {
     const id = this.#findMemberId(name, log);
     const { cluster } = this.diagnostics.identity();
     const gossipMember = membership
-      .gossip()
+      .observeGossip()
       .find((member) => (id === undefined ? member.name === name && member.cluster === cluster : member.raftId === id));
     const hasFailed = gossipMember?.status === 'failed' || lostNodes.list().includes(name);
     if (id === undefined && !hasFailed) throw new DcacheError('not-found', `no member is named ${name}`);

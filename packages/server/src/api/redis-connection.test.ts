@@ -137,7 +137,7 @@ test('a write is refused while the error of an earlier one is in the output buff
 
 test('while the node starts, no message overtakes a write that is refused', async () => {
   const one = visit();
-  Object.defineProperty(one.connection.client.server, 'isLoading', { value: true });
+  Object.defineProperty(one.connection.client.server, 'checkReadiness', { value: () => false });
   await one.tell('PUBLISH c m\r\nSET a x\r\nPUBLISH c m\r\nGET a\r\n');
   await one.tell('PUBLISH c m\r\n');
   assert.deepEqual(one.said.match(/^\S+/gm), [':0', '-LOADING', '-CLUSTERDOWN', '-LOADING', ':0']);

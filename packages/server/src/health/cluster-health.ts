@@ -225,13 +225,13 @@ export class ClusterHealth {
       isCommitStalled: this.#commits.isLagging && !isLogFull,
       isOutOfSpace: isLogFull || isVolumeFull,
       hasDisks: this.#options.hasDisks,
-      hasQuorum: !log.isLeader || this.#hasQuorum(status),
+      hasQuorum: !log.isLeader || this.#checkQuorum(status),
       rejection,
     });
   }
 
   /** Whether the leader is connected to a majority. Raft itself notices the loss only after an election timeout. */
-  #hasQuorum({ id: self, confState, forsaken }: RaftStatus): boolean {
+  #checkQuorum({ id: self, confState, forsaken }: RaftStatus): boolean {
     const { links, nameOf } = this.#options;
     // "Forsaken" voters have been declared lost, and no longer count toward the quorum.
     const voters = confState.voters.filter((id) => !forsaken.has(id));

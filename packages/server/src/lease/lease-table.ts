@@ -27,7 +27,7 @@ export class LeaseTable implements LeaseReader {
     Atomics.add(this.#counts, CounterIndex.blocking, 1);
   }
 
-  /** Marks the keys of an unapplied entry as changing. Returns a function that removes the marks. */
+  /** Implements `LeaseReader.count`: marks an unapplied entry's keys as changing. Returns a function to undo that. */
   count({ data }: Pick<Entry, 'data'>): () => void {
     const counts = this.#counts;
     const indexes = this.#recordStampAndListCounters(data);

@@ -11,7 +11,7 @@ export interface GossipNode {
   readonly lostNodes?: readonly string[] | undefined;
 }
 
-/** The nodes of a cluster, in any status. Unlike `Membership.gossip`, this starts no timeout for their removal. */
+/** The nodes of a cluster, in any status. Unlike `Membership.observeGossip`, this starts no removal timeout. */
 export function nodesOf(cluster: string | undefined, pool: readonly PoolMember[]): GossipNode[] {
   return pool.flatMap((member) => {
     const {

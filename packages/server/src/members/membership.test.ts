@@ -421,7 +421,7 @@ test('gossip members that are not dcache nodes are ignored', () => {
     ({ name: `odd${tag}`, status: 'alive', tags: new Map([['raft_id', tag]]) }) as unknown as Member;
   const { log, clock, membership } = make([stranger, odd('x'), odd('-1'), odd('0'), odd('1.5'), odd('9e99')]);
   clock.pass(1_000);
-  assert.deepEqual(membership.gossip(), []);
+  assert.deepEqual(membership.observeGossip(), []);
   assert.deepEqual(said(log), []);
 });
 
@@ -482,7 +482,7 @@ test('nodes that come and go without end do not fill the memory of a node that n
   log.leaderId = 2;
   for (let id = 10; id < 5_000; id++) {
     state.members = [member('n1', 1), member(`n${id}`, id)];
-    membership.gossip();
+    membership.observeGossip();
   }
   assert.ok(membership.trackedIdCount <= 24, `${membership.trackedIdCount} ids are remembered`);
 });

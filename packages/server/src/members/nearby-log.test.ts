@@ -19,7 +19,7 @@ function make() {
   const nearbyLog = new NearbyLog({
     clock,
     zone: 'b',
-    membership: { gossip: () => gossip },
+    membership: { observeGossip: () => gossip },
     log: {
       id: 9,
       leader: () => 1,

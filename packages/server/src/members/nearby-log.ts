@@ -9,7 +9,7 @@ import type { MemberLinks } from './recovery.js';
 export interface NearbyLogOptions {
   readonly log: Pick<RaftReplicatedLog, 'id' | 'leader' | 'node'>;
   readonly links: MemberLinks;
-  readonly membership: Pick<Membership, 'gossip'>;
+  readonly membership: Pick<Membership, 'observeGossip'>;
   readonly zone: string;
   readonly clock: Clock;
 }
@@ -170,7 +170,7 @@ export class NearbyLog {
     const nowMs = clock.monotonicMs();
     for (const [id, untilMs] of this.#avoidUntilMs) if (untilMs <= nowMs) this.#avoidUntilMs.delete(id);
     const voters = membership
-      .gossip()
+      .observeGossip()
       .filter(({ raftId, status }) => status === 'alive' && confState.voters.includes(raftId))
       .filter(({ raftId }) => raftId !== log.leader() && !this.#avoidUntilMs.has(raftId));
     const sameZoneVoters = voters.filter((member) => member.zone === zone);

@@ -6,7 +6,7 @@ function running() {
   const state = { nowMs: 0, leader: 1 };
   const group = {
     log: { leader: () => state.leader },
-    get isLeaderConnected() {
+    ensureLeaderConnected() {
       return state.leader !== 0;
     },
   };

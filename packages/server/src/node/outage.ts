@@ -47,7 +47,7 @@ export class Outage implements RespOutage {
   /** Call this every second, and whenever the leader, a connection or the node's availability changes. */
   update(): void {
     const leader = this.#group.log.leader();
-    const isDown = !this.#isAvailable() || !this.#group.isLeaderConnected;
+    const isDown = !this.#isAvailable() || !this.#group.ensureLeaderConnected();
     const hasChanged = isDown !== this.#isDown || (!isDown && leader !== this.#lastLeader);
     const nowMs = this.#clock.monotonicMs();
     const wasPaused = !isDown && nowMs - this.#updatedAtMs > pauseThresholdMs;

@@ -203,7 +203,7 @@ export class ServerNode {
       watches,
       near,
       time,
-      isAlive: (name) => group.membership.gossip().some((peer) => peer.name === name && peer.status === 'alive'),
+      isAlive: (name) => group.membership.observeGossip().some((peer) => peer.name === name && peer.status === 'alive'),
       portOf: (name, role) => localNode.portOf(name, role),
       refusesPlainClients: context.refusesPlainClients,
       hidesAddresses: context.hidesAddresses,

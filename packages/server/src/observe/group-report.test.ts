@@ -11,7 +11,7 @@ test('a follower that has applied all that it has is ready only after a read has
   const group = {
     log,
     status: () => ({ id: 2, leader: 1, isReadable: true, appliedIndex: 5, commitIndex: 5, confState }),
-    membership: { voterView: { selfId: 2, leader: 1, confState, gossip, ensureConnected: () => true } },
+    membership: { observeVoters: () => ({ selfId: 2, leader: 1, confState, gossip, ensureConnected: () => true }) },
   };
   const isReady = createReadinessCheck(group as never, () => true, { monotonicMs: () => nowMs } as never);
   for (const readMs of [60_000, 10, 10]) {

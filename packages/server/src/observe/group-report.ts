@@ -28,7 +28,8 @@ export function createReadinessCheck(group: Group, isServing: () => boolean, clo
     if (!isReady(group.status(), !isServing(), wasReady, isNeededAsVoter)) return false;
     if (!wasReady && !group.log.isLeader && !pollReadProbe()) return false;
     caughtUpAtMs ??= clock.monotonicMs();
-    wasReady ||= clock.monotonicMs() - caughtUpAtMs >= deadVoterWaitMs || !hasDeadVoter(group.membership.voterView);
+    wasReady ||=
+      clock.monotonicMs() - caughtUpAtMs >= deadVoterWaitMs || !hasDeadVoter(group.membership.observeVoters());
     return wasReady;
   };
 }
@@ -87,7 +88,7 @@ export function reportOf(group: Group, { log, rpcAddr, serf }: LocalNode): NodeR
     store: stateMachine.store.stats(),
     unevictableBytes: canBeFull(stateMachine.eviction) ? stateMachine.store.keptBytes() : 0,
     failedMembers: () => {
-      const alive = group.membership.gossip().filter((member) => member.status === 'alive');
+      const alive = group.membership.observeGossip().filter((member) => member.status === 'alive');
       const { voters = [], learners = [] } = status?.confState ?? {};
       return [...voters, ...learners].filter((id) => !alive.some(({ name }) => name === group.nameOf(id)));
     },
@@ -96,6 +97,6 @@ export function reportOf(group: Group, { log, rpcAddr, serf }: LocalNode): NodeR
     sessions: stateMachine.sessionCount,
     revision: stateMachine.revision,
     stampMs: stateMachine.stampMs,
-    gossip: () => new Map(group.membership.gossip().map(({ name, status }) => [name, status])),
+    gossip: () => new Map(group.membership.observeGossip().map(({ name, status }) => [name, status])),
   };
 }

@@ -19,7 +19,7 @@ const halfLifeMs = 60_000;
 export class KeyFrequencies {
   /** The counters, followed by the flag at `enabledIndex`. */
   #words: Uint32Array<SharedArrayBuffer> | undefined;
-  /** Scratch space for the counter indexes of the key last passed to `countOf`. */
+  /** Scratch space for the counter indexes of the key last passed to `#selectCounters`. */
   readonly #indexes = new Uint32Array(countersPerKey);
   #stopHalving: (() => void) | undefined;
 
@@ -54,8 +54,7 @@ export class KeyFrequencies {
 
   /** Counts one use of a key, given in its stored form. Call this only while `isOn` is true. */
   add(key: Uint8Array): void {
-    // This also fills `#indexes` for the loop below.
-    const count = this.countOf(key) + 1;
+    const count = this.#selectCounters(key) + 1;
     const words = this.#words!;
     for (let i = 0; i < countersPerKey; i++) {
       const at = this.#indexes[i]!;
@@ -63,8 +62,13 @@ export class KeyFrequencies {
     }
   }
 
-  /** Returns a key's estimated count. Also leaves the indexes of its counters in `#indexes`. */
+  /** Returns a key's estimated count. */
   countOf(key: Uint8Array): number {
+    return this.#selectCounters(key);
+  }
+
+  /** Stores the indexes of a key's counters in `#indexes`, and returns the lowest of their values. */
+  #selectCounters(key: Uint8Array): number {
     const words = this.#ensureAllocated();
     // Use two hashes, because among millions of keys, some would share a single 32-bit hash with a hot key.
     // The multipliers are MurmurHash3's mixing constants.

@@ -58,7 +58,7 @@ function sync(_: Arguments, client: RespClient): RespReply {
   activeCopies.set(server, copies);
   if (copies.has(client)) return noReply;
   if (server.engine) throw new RespError('ERR this node stores its data in the engine; copy it from there');
-  if (server.isLoading) throw new RespError('LOADING dcache is starting: the node has no data to copy yet');
+  if (!server.checkReadiness()) throw new RespError('LOADING dcache is starting: the node has no data to copy yet');
   if (client.transaction) throw new RespError('ERR Command not allowed inside a transaction');
   if (copies.size >= maxCopies)
     throw new RespError(`ERR this node is already sending ${maxCopies} copies; use another node, or try again later`);

@@ -54,7 +54,7 @@ export class AvailabilityMonitor {
 
   /** Detects an expired lease. Call this before each request: after a pause, sockets may be read before timers run. */
   checkLease(): void {
-    if (this.#localLeaseState === 'valid' && this.#context.lease.hasExpired()) this.#update();
+    if (this.#localLeaseState === 'valid' && this.#context.lease.checkExpired()) this.#update();
   }
 
   /** Recomputes the availability, applies it to reads and requests, and reports any change. */
@@ -74,7 +74,7 @@ export class AvailabilityMonitor {
     // Publish a deadline, because other threads keep reading while this thread is paused. Read the clocks first, so
     // that a pause here can only make the deadline earlier.
     const now = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
-    const remainingMs = Math.min(lease.remainingMs(), leaderLeaseState === 'valid' ? Number.POSITIVE_INFINITY : 0);
+    const remainingMs = Math.min(lease.checkRemainingMs(), leaderLeaseState === 'valid' ? Number.POSITIVE_INFINITY : 0);
     group.leaseTable.capExpiry({ monotonicMs: now.monotonicMs + remainingMs, wallMs: now.wallMs + remainingMs });
     // Do not suspend in other states. A node that is about to become ready may already be the leader, and must run the
     // tasks that followers send.

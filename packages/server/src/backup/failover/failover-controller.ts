@@ -106,7 +106,7 @@ export class FailoverController {
       last: chain.head,
       hasNewerFormat: chain.newerFormat !== undefined,
       isRequested: chain.isRequested,
-      hasWritten: chain.wasWrittenBy(node.cluster()),
+      hasWritten: chain.checkWrittenBy(node.cluster()),
       isSeparate:
         !this.#locationCheck.isShared || (this.#waitingOperatorCount === 0 && chain.hasAlwaysBeenEmpty(node.cluster())),
       hasDiverged: uploader.hasDiverged,
@@ -277,7 +277,7 @@ export class FailoverController {
     if (state.name === 'member' && !isMemberWithLeader(state) && localNode.discovery)
       this.#logRank = this.#context.group.recovery.pollLogRank();
     const isFullPoll =
-      !isStableWriter || lease.isNeeded() || clock.monotonicMs() - this.#lastFullPollAtMs >= timing.idlePollMs;
+      !isStableWriter || lease.checkNeedsStore() || clock.monotonicMs() - this.#lastFullPollAtMs >= timing.idlePollMs;
     if (isFullPoll) this.#lastFullPollAtMs = clock.monotonicMs();
     try {
       const shouldPollLease = isActiveLeader && isFullPoll && hasWritten;
@@ -328,7 +328,7 @@ export class FailoverController {
   async #keepServing(isActiveLeader: boolean): Promise<void> {
     const { uploader, lease } = this.#context;
     if (isActiveLeader && this.#handover.isSealed) await this.#handover.reopen();
-    if (isActiveLeader && lease.hasExpired()) await lease.regain(() => uploader.upload({ isForced: true }));
+    if (isActiveLeader && lease.checkExpired()) await lease.regain(() => uploader.upload({ isForced: true }));
     await this.#probe.end();
   }
 

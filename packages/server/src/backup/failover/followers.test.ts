@@ -14,7 +14,12 @@ function contextOf(facts: Partial<typeof healthy>, announcement: Partial<Announc
   const raft = { id: 1, progress: [{ id: 1 }, { id: 2, isActive }], confState: { voters: [1, 2], learners: [] } };
   const log = { id: 1, leader: () => 2, status: () => raft };
   return {
-    group: { log, nameOf: () => 'n2', links: { ensureConnected: () => isConnected }, isLeaderConnected: isConnected },
+    group: {
+      log,
+      nameOf: () => 'n2',
+      links: { ensureConnected: () => isConnected },
+      ensureLeaderConnected: () => isConnected,
+    },
     localNode: { openLog: {}, membersOf: members, serf: { members, localMember: () => ({ tags: new Map() }) } },
   } as never;
 }

@@ -37,7 +37,7 @@ export function checkFollowers({ group, localNode }: Context): Follower[] {
 export function leaderReportOf({ group, localNode }: Context): LeaderReport | undefined {
   const announcements = localNode.membersOf(localNode.openLog.cluster).map(announcementOf);
   const leader = announcements.find(({ raftId }) => raftId === group.log.leader());
-  if (!leader || !group.isLeaderConnected) return undefined;
+  if (!leader || !group.ensureLeaderConnected()) return undefined;
   const { voters, learners } = group.log.status().confState;
   const possibleSuccessors = new Set(
     announcements.filter((member) => isExpectedToFailOver(member, leader, voters.length)).map(({ raftId }) => raftId),

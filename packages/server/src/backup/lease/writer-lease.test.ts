@@ -132,7 +132,7 @@ test('after a pause that outlasts the lease, only a record renews it', async () 
   const node = new Node();
   await node.run(400);
   node.clock.pass(timing.leaseMs);
-  assert.equal(node.lease.hasExpired(), true, 'before any timer has run');
+  assert.equal(node.lease.checkExpired(), true, 'before any timer has run');
   assert.equal(await node.run(60_000), 'expired');
 });
 

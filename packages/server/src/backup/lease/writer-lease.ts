@@ -49,7 +49,7 @@ export class WriterLease {
   readonly #holder: LeaseHolder;
   /** The clock for all times below. Its steady time (`steadyMs`) falls behind while the process is paused. */
   readonly #leaseClock: LeaseClock;
-  /** The leader term at the last call of `remainingMs`. Undefined on a follower. */
+  /** The leader term at the last call of `#syncTerm`. Undefined on a follower. */
   #term: number | undefined;
   #provenAtMs = Number.NEGATIVE_INFINITY;
   #assumedAtMs = Number.NEGATIVE_INFINITY;
@@ -73,15 +73,14 @@ export class WriterLease {
   }
 
   /** Whether the lease currently depends on the object store, which makes object store requests urgent. */
-  isNeeded(): boolean {
-    return this.#probe !== undefined || this.remainingMs() < this.#timing.leaseMs / 2;
+  checkNeedsStore(): boolean {
+    return this.#probe !== undefined || this.checkRemainingMs() < this.#timing.leaseMs / 2;
   }
 
-  /** Returns the remaining time, which is infinite on a follower. The first call in a term updates the successors. */
-  remainingMs(): number {
-    const term = this.#holder.term();
-    if (term !== this.#term) this.#enterTerm(term);
-    return term === undefined ? Number.POSITIVE_INFINITY : this.#remainingAsLeaderMs;
+  /** Catches up with the current term, and returns the remaining time, which is infinite on a follower. */
+  checkRemainingMs(): number {
+    this.#syncTerm();
+    return this.#term === undefined ? Number.POSITIVE_INFINITY : this.#remainingAsLeaderMs;
   }
 
   /** Whether the process has been running without pauses recently. */
@@ -89,13 +88,13 @@ export class WriterLease {
     return this.#leaseClock.nowMs() - this.#leaseClock.steadyMs <= 2 * this.#timing.tickMs;
   }
 
-  hasExpired(): boolean {
-    return this.remainingMs() <= 0;
+  checkExpired(): boolean {
+    return this.checkRemainingMs() <= 0;
   }
 
   /** Returns the state of the lease. The first call after its expiry starts the `confirming` period. */
   checkState(): LeaseState {
-    this.#expiredAtMs = this.hasExpired() ? (this.#expiredAtMs ?? this.#leaseClock.steadyMs) : undefined;
+    this.#expiredAtMs = this.checkExpired() ? (this.#expiredAtMs ?? this.#leaseClock.steadyMs) : undefined;
     if (this.#expiredAtMs === undefined) return 'valid';
     // Measure in steady time, which excludes pauses, so that a throttled process also has time to renew. Steady time
     // runs at double speed after a pause.
@@ -106,17 +105,20 @@ export class WriterLease {
   tick(): void {
     const { leaseMs } = this.#timing;
     const leaseClock = this.#leaseClock;
-    const isLeader = Number.isFinite(this.remainingMs());
+    this.#syncTerm();
+    const isLeader = this.#term !== undefined;
     this.#wasPaused ||= isLeader && leaseClock.nowMs() - leaseClock.steadyMs >= leaseMs;
     leaseClock.tick();
-    // Keep some lag: all members may have been paused, so a follower elected soon afterwards must write a record.
+    // On a follower, cap the lag of steady time at two lease periods, but do not clear it: all members may have been
+    // paused. If this node is elected soon afterwards, the lag leaves its lease expired until it writes a record.
     if (!isLeader) leaseClock.steadyMs = Math.max(leaseClock.steadyMs, leaseClock.nowMs() - 2 * leaseMs);
     this.updateSuccessors();
   }
 
   /** Updates and publishes the possible successors. Also call this before stopping, as members may have just left. */
   updateSuccessors(): void {
-    const isLeader = Number.isFinite(this.remainingMs());
+    this.#syncTerm();
+    const isLeader = this.#term !== undefined;
     if (isLeader) this.#observeAsLeader();
     else this.#observeAsFollower();
     const placeholderIds = this.#mayHaveUnknownSuccessor ? [unknownSuccessor] : [];
@@ -197,7 +199,10 @@ export class WriterLease {
     return this.#wasPaused || this.#probers.size > 0;
   }
 
-  #enterTerm(term: number | undefined): void {
+  /** Adopts the holder's term. A new leader observes its followers at once, because its lease depends on them. */
+  #syncTerm(): void {
+    const term = this.#holder.term();
+    if (term === this.#term) return;
     this.#term = term;
     if (term !== undefined) this.#observeAsLeader();
   }

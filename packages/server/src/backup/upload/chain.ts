@@ -22,7 +22,7 @@ export class Chain {
   pollCount = 0;
   /** A record that this cluster is known to have written, persisted by `origin-file.ts`. */
   ownRecord: WrittenRecord | undefined;
-  /** The last cluster that `wasWrittenBy` found among a record's writers. */
+  /** The last cluster that `checkWrittenBy` found among a record's writers. */
   #knownWriter: string | undefined;
 
   constructor(archive: Archive) {
@@ -30,7 +30,7 @@ export class Chain {
   }
 
   /** Whether this node's cluster has ever been the writer. Cached, because a record lists only the last 16 writers. */
-  wasWrittenBy(cluster: string | undefined): boolean {
+  checkWrittenBy(cluster: string | undefined): boolean {
     if (cluster === undefined) return false;
     if (this.head?.cluster === cluster || this.head?.predecessors.includes(cluster)) this.#knownWriter = cluster;
     return this.#knownWriter === cluster || (this.ownRecord?.cluster === cluster && this.#hasOutgrown(this.ownRecord));
