@@ -44,6 +44,13 @@ const maxRedirections = 5;
 const agreementAttempts = 60;
 const agreementPauseMs = 250;
 
+interface ReadAttempt {
+  /** Why this server is read. `recheck` returns to the initial server for keys that the slot's owner lacks. */
+  readonly reason: 'initial' | 'moved' | 'ask' | 'recheck';
+  /** The number of redirects that led to this server. */
+  readonly redirections: number;
+}
+
 /**
  * Manages the connections to the source, which is a single Redis-compatible server or all primaries of a cluster.
  * Methods reject with a `ConnectionLostError` if a connection fails.
@@ -294,20 +301,18 @@ export class Source {
     return payload && { database, key, shiftMs, expiresAtMs, payload };
   }
 
-  /**
-   * Reads each key's payload and expiry time, and follows cluster redirects. `needsAsking` sends ASKING before each
-   * command, and `redirections` counts the redirects so far.
-   */
+  /** Reads each key's payload and expiry time, and follows cluster redirects. */
   async #readBatch(
     address: string,
     database: number,
     keys: readonly Uint8Array[],
-    { needsAsking = false, redirections = 0 } = {},
+    attempt: ReadAttempt = { reason: 'initial', redirections: 0 },
   ): Promise<SourceKey[]> {
-    if (redirections > maxRedirections)
+    if (attempt.redirections > maxRedirections)
       throw new ConnectionLostError(`${address} and its cluster disagree about slot ownership`);
     const isExact = this.hasExactTimes(address);
     const names = ['DUMP', isExact ? 'PEXPIRETIME' : 'PTTL'];
+    const needsAsking = attempt.reason === 'ask' || attempt.reason === 'recheck';
     const commands = keys.flatMap((key) =>
       names.flatMap((name) => (needsAsking ? [['ASKING'], [name, key]] : [[name, key]])),
     );
@@ -328,8 +333,8 @@ export class Source {
         throw rejectionError(address, names.join(' or '), error);
       // Reduce "MOVED slot host:port" to "MOVED host port", which groups the keys by server instead of by slot.
       const redirection = error && /^(MOVED|ASK) \d+ (.*):(\d+)$/.exec(error.message)?.slice(1).join(' ');
-      // A redirect despite ASKING means that this server is not importing the slot, so the key really is missing.
-      if (redirection && needsAsking && redirections === 0)
+      // If a recheck is redirected, this server is not importing the slot, so the key really is missing.
+      if (redirection && attempt.reason === 'recheck')
         results.push({ database, key, shiftMs, expiresAtMs: 0, payload: null });
       else if (redirection) {
         const redirectedKeys = keysByRedirect.get(redirection) ?? [];
@@ -345,21 +350,33 @@ export class Source {
           payload: error ?? (time === -2 ? null : payload),
         });
     }
+    if (keysByRedirect.size === 0) return results;
+    return results.concat(await this.#followRedirects(address, database, keysByRedirect, attempt));
+  }
+
+  /** Reads the keys that `address` has redirected. They are grouped by "MOVED host port" or "ASK host port". */
+  async #followRedirects(
+    address: string,
+    database: number,
+    keysByRedirect: ReadonlyMap<string, readonly Uint8Array[]>,
+    { reason, redirections }: ReadAttempt,
+  ): Promise<SourceKey[]> {
+    const results: SourceKey[] = [];
     for (const [redirection, movedKeys] of keysByRedirect) {
       const [kind, host, port] = redirection.split(' ');
       const ownerResults = await this.#readBatch(addressOf(host!, port!, address), database, movedKeys, {
-        needsAsking: kind === 'ASK',
+        reason: kind === 'ASK' ? 'ask' : 'moved',
         redirections: redirections + 1,
       });
       // A migration may have moved keys here without the slot's owner knowing, so look for missing keys here too.
-      const shouldRetryHere = kind === 'MOVED' && redirections === 0 && !needsAsking;
+      const shouldRetryHere = kind === 'MOVED' && reason === 'initial';
       const missing: Uint8Array[] = [];
       for (const result of ownerResults) {
         if (shouldRetryHere && result.payload === null) missing.push(result.key);
         else results.push(result);
       }
       if (missing.length > 0)
-        results.push(...(await this.#readBatch(address, database, missing, { needsAsking: true })));
+        results.push(...(await this.#readBatch(address, database, missing, { reason: 'recheck', redirections })));
     }
     return results;
   }

@@ -56,7 +56,9 @@ export async function startFromBackup(context: Context, cluster: string, verdict
       // Start over after the time was set back, because the state no longer matches any record.
       if (setsTimeBack) replay = createReplay(context);
       await replay.run();
-      // Give up if joining may now work: the writer has changed, or another instance joined it during the download.
+      // With the verdict `unreachable`, this standby claims the backup because it failed to join the writer. Abandon
+      // the claim if joining may now work: the writer has changed, or its latest record shows that instances can reach
+      // each other. Ignore the latter once a handover was requested, because the writer may already have stopped.
       const isJoinable = !hasWaitedForWriter && replay.head !== undefined && hasNetwork(replay.head);
       if (verdict?.kind === 'unreachable' && (replay.head?.cluster !== verdict.writer || isJoinable))
         throw overtakenError();
@@ -90,7 +92,8 @@ export async function startFromBackup(context: Context, cluster: string, verdict
     throw new BackupError(error.code, `cannot start from the backup: ${error.message}`, { cause: error });
   });
   if (!claimRecord) throw overtakenError();
-  // Overwrite any concurrent handover request. Those instances will join this cluster, and must not seal it.
+  // Other standbys may have requested a handover too, but will now join this cluster. Overwrite their request, which
+  // would otherwise make this cluster stop accepting writes and release the backup.
   if (verdict?.kind === 'unreachable') await archive.requestHandover(cluster).catch(() => {});
   chain.head = claimRecord;
   chain.missingObject = undefined;
