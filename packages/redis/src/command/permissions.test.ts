@@ -11,7 +11,12 @@ import { requiredPermission } from './permissions.js';
 function refusal(line: string, access: 'read' | 'write' | undefined): string | undefined {
   const args = line.split(' ').map((one) => Buffer.from(one));
   // An engine can have subcommands that are unknown here.
-  const server = { engine: { handles: () => true }, monitors: new Monitors(), isolation: { isIsolatedOrStuck: false } };
+  const server = {
+    checkReadiness: () => true,
+    engine: { handles: () => true },
+    monitors: new Monitors(),
+    isolation: { isIsolatedOrStuck: false },
+  };
   const client = {
     access,
     role: 'mixed',

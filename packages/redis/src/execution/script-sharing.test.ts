@@ -14,6 +14,7 @@ function cluster() {
   const send = ({ topic, parts }: RelayMessage): void =>
     receiveScript(parts[0]!, topic === RelayTopic.readerScript ? parts[1] : undefined, nodes[1]);
   const server = {
+    checkReadiness: () => true,
     scripts: nodes[0],
     relay: { send, queryAll: async () => [] },
     monitors: new Monitors(),
