@@ -22,7 +22,7 @@ export class LruPolicy implements Policy {
     this.#list.remove(slot);
   }
 
-  pickVictim(): number {
+  victim(): number {
     return this.#list.head;
   }
 }

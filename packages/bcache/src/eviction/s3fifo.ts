@@ -52,7 +52,7 @@ export class S3FifoPolicy implements Policy {
   /**
    * Selects the entry to evict, other than `writtenSlot`. Entries that were read are promoted or requeued on the way.
    */
-  pickVictim(writtenSlot: number): number {
+  victim(writtenSlot: number): number {
     const { marks } = this.#slots;
     // Recompute the target each time, because the entry count varies under `maxBytes`. Exclude the entry that was just
     // written, which cannot be evicted.

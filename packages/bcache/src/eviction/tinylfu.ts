@@ -100,7 +100,7 @@ export class TinyLfuPolicy implements Policy {
   }
 
   /** Selects the entry to evict, avoiding `writtenSlot`. Also moves the window's surplus to the main region. */
-  pickVictim(writtenSlot: number): number {
+  victim(writtenSlot: number): number {
     const victim = this.#runAdmission();
     if (victim !== writtenSlot) return victim;
     for (const list of [this.#probation, this.#protected, this.#window]) {

@@ -13,5 +13,5 @@ export interface Policy {
    * Returns the entry to evict next, which stays tracked until `removed` is called. Must not return `writtenSlot`, the
    * entry that was just written. At least one other entry exists.
    */
-  pickVictim(writtenSlot: number): number;
+  victim(writtenSlot: number): number;
 }
