@@ -307,3 +307,15 @@ test('a cursor from another store is refused', () => {
     assert.throws(() => store.scan({ limit: 1, cursor }), { name: 'StoreError', code: 'bad-cursor' });
   assert.throws(() => store.scan({ limit: 0 }), TypeError);
 });
+
+test('setting log time back shifts the expiry time of every entry once, however many there are', () => {
+  const store = new Store();
+  store.advance(50_000);
+  const keys = Array.from({ length: 2_500 }, (_, at) => utf8(`key${at}`));
+  for (const [at, key] of keys.entries()) store.set(key, utf8('x'), { revision: at + 2, expiresAtMs: 60_000 });
+  store.set(utf8('lasting'), utf8('x'), { revision: 1 });
+  store.setTimeBack(30_000, 20_000);
+  assert.equal(store.nowMs, 30_000);
+  assert.deepEqual(new Set(keys.map((key) => store.peekMeta(key)?.expiresAtMs)), new Set([40_000]));
+  assert.equal(store.peekMeta(utf8('lasting'))?.expiresAtMs, 0);
+});

@@ -74,3 +74,22 @@ test('large entries and membership changes do not wait', () => {
     [3, 3],
   ]);
 });
+
+test('a redundant acknowledgement waits for the next tick, and is dropped if a higher one is sent first', () => {
+  const { outbox, turn } = make();
+  const ack = (index: number): Message => makeMessage(MessageType.appendResponse, 2, { from: 1, term: 1, index });
+  const tick = (): void => {
+    outbox.tick();
+    outbox.flush();
+  };
+  turn(ack(5));
+  turn(ack(5));
+  assert.equal(outbox.sentCount, 1);
+  tick();
+  assert.equal(outbox.sentCount, 2);
+  turn(ack(5));
+  outbox.enqueue(ack(6));
+  outbox.flushTo(2);
+  tick();
+  assert.equal(outbox.sentCount, 3);
+});

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HandNode } from '#test/hand-node.js';
 import { BatchPlan, maxGroupBytes } from './batch-plan.js';
+import { prepareTransaction } from './step.js';
 
 /** How many of these commands go to the leader together, and as what. */
 function planOf(lines: readonly string[], { eviction = 'sieve' as 'sieve' | 'none', valueBytes = 0 } = {}): string {
@@ -43,4 +44,16 @@ test('a plan ends at the limits for arguments and for results, but takes a first
   assert.equal(planOf([large, 'SET b 1']), 'batch of 1');
   assert.equal(planOf(['SET b 1', large]), 'batch of 1');
   assert.equal(planOf(Array(9).fill('LPOP q'), { valueBytes: 20_000 }), 'batch of 3');
+});
+
+test('a transaction is a task if a multi-key write in it may fail on its own', () => {
+  const isTask = (...lines: readonly string[]): boolean => {
+    const [exec, ...members] = new HandNode({ eviction: 'sieve' }).steps('EXEC', ...lines);
+    const queue = members.map(({ command, args, database }) => ({ command, args, rawArgs: args, database }));
+    const plan = new BatchPlan(0);
+    assert.equal(plan.take([prepareTransaction(exec!, queue, [])]), 1);
+    return plan.isTask;
+  };
+  assert.equal(isTask('MSETNX a 1 b 2', 'SET c 3'), true);
+  assert.equal(isTask('MSET a 1 b 2', 'SET c 3'), false);
 });

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { churn, forgetful, Pool } from '#test/pool.js';
 import { receiveStateRequest } from './full-state.js';
 import { decodeMessage, MessageType, statusOf } from './message.js';
+import { requestState } from './send.js';
 
 test('a node does not vouch for the updates that it knows only from a state', () => {
   const pool = new Pool(['a']);
@@ -36,4 +37,16 @@ test('a state removes a renewed value whose deletion is forgotten, and keeps wha
   pool.connect('c', 'b');
   pool.pass(200);
   assert.deepEqual([pool.values('deleted')[2], pool.values('filled')[2]], [undefined, 1]);
+});
+
+test('a complete state restarts a running top-up, and its sender may be asked again', () => {
+  const pool = new Pool(['a', 'b']);
+  pool.set('a', 'k', 1);
+  pool.pass(2_000);
+  const { replicator } = pool.now('b');
+  replicator.topUp = { positions: [], taken: new Set(['a']), hasGained: false, surplus: 0, endMs: Infinity };
+  pool.set('a', 'later', 2);
+  requestState(replicator, 'a');
+  pool.pass(2_000);
+  assert.equal(replicator.topUp, undefined, 'a top-up from the complete peer has ended the search');
 });
