@@ -90,10 +90,12 @@ export async function verifyObjects(
   for (let sequence = checkpoints[0]?.sequence ?? 1; sequence <= lastSequence; sequence++)
     reads.push(() => archive.record(sequence));
   let startedCount = 0;
+  let finishedCount = 0;
   const runReads = async (): Promise<void> => {
     while (startedCount < reads.length) {
       await tryRead(onUnreadable, reads[startedCount++]!);
-      onProgress(`read ${startedCount} of ${reads.length} objects`, startedCount / reads.length);
+      finishedCount++;
+      onProgress(`read ${finishedCount} of ${reads.length} objects`, finishedCount / reads.length);
     }
   };
   await Promise.all(Array.from({ length: concurrentReads }, runReads));
