@@ -29,6 +29,6 @@ export function entryTooLarge(bytes: number, maxBytes: number): DcacheError {
     'too-large',
     `${oversizeClause('entry', bytes)} in the log; at most ${maxBytes} are allowed. ` +
       'Nothing was done; split the write into smaller commands' +
-      orRaiseValueLimit(': a write may exceed that setting by 2 MiB'),
+      orRaiseValueLimit(' (the limit for a write is that setting plus about 2 MiB)'),
   );
 }

@@ -302,7 +302,7 @@ export function parseSessionStamp(stamp: SessionStampMessage | undefined): Sessi
   if (session === 0 || sequence === 0 || lowestUnanswered > sequence)
     throw new DcacheError(
       'bad-argument',
-      `invalid session stamp ${session}, ${sequence}, ${lowestUnanswered}; session and sequence must be at least 1, and lowest_unanswered must not exceed sequence`,
+      `invalid session stamp (session ${session}, sequence ${sequence}, lowest_unanswered ${lowestUnanswered}); session and sequence must be at least 1, and lowest_unanswered must not exceed sequence`,
     );
   if (!stamp.ordered) return { session, sequence, lowestUnanswered };
   return { session, sequence, lowestUnanswered, after: toNumber(stamp.ordered.after, 'after') };

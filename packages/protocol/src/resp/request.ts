@@ -19,7 +19,7 @@ export class RespTooLargeError extends Error {
   readonly argumentBytes: number;
 
   constructor(argumentBytes: number) {
-    super(`the command exceeds a size limit at an argument of ${argumentBytes} bytes`);
+    super(`the command is too large or has too many arguments (longest skipped argument: ${argumentBytes} bytes)`);
     this.argumentBytes = argumentBytes;
   }
 }
