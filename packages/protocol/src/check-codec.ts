@@ -2,14 +2,15 @@ import { type ByteReader, BytesError, type ByteWriter, Copies, copyBytes } from 
 import { type Check, type Condition, ConditionType, ifAbsent } from './command.js';
 
 /*
- * The checks of a transaction:
+ * The encoding of a transaction's checks. A check is a condition on one key, which must hold for the writes to apply:
  *
  *   checks     count:varint | count x check
  *   check      key:bytes | condition
  *   compact    shared:u8 | rest:bytes | condition     the key begins with `shared` bytes of the one before
  *   condition  type:u8 | revision:varint
  *
- * A script that empties a queue checks several similar keys for each job. The compact form takes a third of the size.
+ * `compact` replaces `check` if `isCompact` is set. It suits transactions that check many similar keys, such as a
+ * script that empties a job queue, and then takes a third of the size.
  */
 
 /** The length of a shared prefix must fit in one byte. */

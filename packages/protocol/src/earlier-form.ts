@@ -1,4 +1,7 @@
-/** Conversions to the formats of version 0.2.0. Nodes no longer use them, but they are part of the published API. */
+/**
+ * Conversions to the formats of version 0.2.0. Nodes no longer use them, but they are part of the published API. A job
+ * is a series of Redis commands that a node asks the leader to run (see `resp/job-codec.ts`).
+ */
 
 import { type Command, CommandType, type TransactionWrite } from './command.js';
 import { DcacheError } from './errors.js';

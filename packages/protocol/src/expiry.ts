@@ -1,10 +1,10 @@
-/** When a key or field expires. */
+/** When a key or hash field expires. Log time is the clock that all nodes share, given by the log's timestamps. */
 import type { ByteReader, ByteWriter } from '@dcache/base';
 import { checkRange } from './codec-checks.js';
 
 // Append only: these numbers are in the log.
 export const ExpiryType = {
-  /** Keeps the current expiry. A new entry never expires. */
+  /** Keeps the current expiry. A new entry gets the command's `newTtlMs`, or else never expires. */
   keep: 0,
   never: 1,
   /** `ms` milliseconds after the log entry's timestamp. */

@@ -1,4 +1,7 @@
-/** Operations that modify hashes, sets, sorted sets and lists. A rank is an item's zero-based position. */
+/**
+ * Operations that modify hashes, sets, sorted sets, lists and streams. An item is one field, member, element or entry
+ * of such a collection, and its rank is its zero-based position.
+ */
 
 import { CollectionType, type Combining, type Item } from '@dcache/base';
 import type { ExpireOnly, Expiry } from './expiry.js';
@@ -84,6 +87,7 @@ export type ItemsOperation =
   | {
       readonly type: typeof ItemsOperationType.cut;
       readonly range: ItemRange;
+      /** The maximum number of items to remove. */
       readonly most: number;
       readonly isReverse: boolean;
       readonly isOutside: boolean;
@@ -101,6 +105,7 @@ export type ItemsOperation =
   | {
       readonly type: typeof ItemsOperationType.drop;
       readonly element: Uint8Array;
+      /** The maximum number of occurrences to remove. */
       readonly most: number;
       readonly isReverse: boolean;
     }
@@ -120,14 +125,18 @@ export type ItemsOperation =
    */
   | { readonly type: typeof ItemsOperationType.replace; readonly at: number; readonly element: Uint8Array }
   /**
-   * Moves one item to the key `to`, which may be the same key. A list element moves from end `from` to end `at`. For
-   * other types, `member` moves. The reply's `value` is the element, or the reply is `notFound` if there is none.
+   * Moves one item to another collection, as in LMOVE and SMOVE. The reply's `value` is the element, or the reply is
+   * `notFound` if there is none.
    */
   | {
       readonly type: typeof ItemsOperationType.transfer;
+      /** The destination key, which may be the same as the source key. */
       readonly to: Uint8Array;
+      /** The member to move. Ignored for lists. */
       readonly member: Uint8Array;
+      /** For lists, the end of the source to pop from. */
       readonly from: ListEnd;
+      /** For lists, the end of the destination to push to. */
       readonly at: ListEnd;
     }
   /**
@@ -137,24 +146,26 @@ export type ItemsOperation =
   | {
       readonly type: typeof ItemsOperationType.combine;
       readonly keys: readonly Uint8Array[];
+      /** The set operation, the weight of each key, and how scores are aggregated. */
       readonly combining: Combining;
     }
   /**
-   * Replaces the key with a range of the sorted set at `from`. Skips `offset` items, then takes up to `most`, or all if
-   * that is negative. `isReverse` counts from the end of the range. The reply's `count` is the result's size.
+   * Replaces the key with a range of the sorted set at the key `from`, after skipping `offset` items. `isReverse`
+   * counts from the end of the range. The reply's `count` is the result's size.
    */
   | {
       readonly type: typeof ItemsOperationType.select;
       readonly from: Uint8Array;
       readonly range: Exclude<ItemRange, { readonly by: 'random' }>;
       readonly offset: number;
+      /** The maximum number of items in the result. A negative number means no limit. */
       readonly most: number;
       readonly isReverse: boolean;
     }
   /**
-   * Replaces the key with a sorted list of the elements of a list, set or sorted set. `offset` and `most` work as in
-   * `select`. The order `none` keeps the existing order, but sorts a set as text. The reply's `count` is the result's
-   * size. If a numeric sort finds a non-number, the reply is `notInteger` with `count` 3.
+   * Replaces the key with a sorted list of the elements of the list, set or sorted set at the key `from`, after
+   * skipping `offset` elements. The order `none` keeps the existing order, but sorts a set as text. The reply's `count`
+   * is the result's size. If a numeric sort finds a non-number, the reply is `notInteger` with `count` 3.
    */
   | {
       readonly type: typeof ItemsOperationType.sort;
@@ -162,6 +173,7 @@ export type ItemsOperation =
       readonly order: 'number' | 'text' | 'none';
       readonly isDescending: boolean;
       readonly offset: number;
+      /** The maximum number of elements in the result. A negative number means no limit. */
       readonly most: number;
     }
   /**
@@ -172,6 +184,7 @@ export type ItemsOperation =
       readonly type: typeof ItemsOperationType.expire;
       readonly members: readonly Uint8Array[];
       readonly expiry: Expiry;
+      /** The condition that a field must meet for its expiry to change. */
       readonly only: ExpireOnly;
       readonly isReturned: boolean;
     }

@@ -29,7 +29,10 @@ export function keySizeFault(bytes: number, { maxKeyBytes }: Limits): string | u
   return bytes > maxKeyBytes ? `the key has ${bytes} bytes; at most ${maxKeyBytes} are allowed` : undefined;
 }
 
-/** The opening clauses of value size errors, with `#` for the size. Use plain words: they become part of a regex. */
+/**
+ * The opening clauses of value size errors, with `#` for the size. Do not reword them, because released clients match
+ * them. They become part of a regular expression, so they must not contain special characters.
+ */
 const oversizeClauses = {
   value: 'the value has # bytes',
   entry: 'the write takes # bytes',
@@ -51,7 +54,7 @@ const valueLimitPattern = new RegExp(
 
 /**
  * Whether an error message concerns the value size limit. This must match the text, because only an error's text
- * survives a Lua script or an engine.
+ * survives a Lua script or an external Redis server (`--engine`).
  */
 export function isAboutValueLimit(message: string): boolean {
   return valueLimitPattern.test(message);

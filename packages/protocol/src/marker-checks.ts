@@ -1,9 +1,9 @@
 /**
  * Transactions in version 0.2.0 logs have no `atomic` field. They encode it as checks that a marker key is absent:
  *
- *   ff fe 64 62 fe ff 01 | content    a receipt
+ *   ff fe 64 62 fe ff 01 | content    one of `Atomic.receipts`
  *   ff fe 64 62 fe ff 02              no other meaning; any check makes a transaction atomic
- *   ff fe 64 62 fe ff 03              `mayExceed`
+ *   ff fe 64 62 fe ff 03              `Atomic.mayExceed`
  *
  * A client can write such a key, and then these checks fail. They must still fail when an old log is applied again.
  */

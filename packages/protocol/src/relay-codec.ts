@@ -23,7 +23,7 @@ export const RelayTopic = {
   answer: 5,
   /** Unused in this version. */
   notify: 6,
-  /** Like `script`, with a second part that names the script's owner. */
+  /** Like `script`, for a script from a read-only client. A second part identifies that client's credentials. */
   readerScript: 7,
   /** A master name that a Sentinel client has used. */
   masterName: 8,

@@ -17,7 +17,7 @@ export interface WatchedChange {
    * of a value that you have read, the change predates that value.
    */
   readonly revision: number;
-  /** The position after this change. A watch can resume from it on any node. */
+  /** An opaque token for the point after this change. A watch can resume from it on any node. */
   readonly position: string;
 }
 
@@ -26,7 +26,7 @@ export interface WatchedNews {
   readonly changes: readonly WatchedChange[];
   /** The position after these changes and any skipped changes to unwatched keys. */
   readonly position: string;
-  /** Whether changes before `position` are missing. */
+  /** Whether changes before `position` are missing, so that the client must read its keys again. */
   readonly isCompacted: boolean;
 }
 

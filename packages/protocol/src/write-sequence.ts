@@ -1,8 +1,8 @@
 import type { SessionStamp } from './command.js';
 
 /**
- * The maximum size of the window of writes that starts at the oldest unanswered one. The cluster must keep the replies
- * for this whole window, and stores only 4,096 replies per session.
+ * The maximum size of the window of writes that starts at the oldest one still waiting for its reply ("unanswered").
+ * The cluster must keep the replies for this whole window, and stores only 4,096 replies per session.
  */
 export const maxUnanswered = 4_000;
 
@@ -11,7 +11,7 @@ const ringLength = 4_096;
 
 /**
  * Assigns sequence numbers to a session's writes. The cluster stores the reply for each number, so an unanswered write
- * can be resent to any node with the same number and is still applied only once (Thesis §6.3).
+ * can be resent to any node with the same number and is still applied only once (Raft thesis §6.3).
  */
 export class WriteSequence {
   /** The id of the session. */

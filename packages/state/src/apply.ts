@@ -1,6 +1,7 @@
 /*
  * Applies each kind of write to a `Keyspace`. The result depends only on the arguments. A log written by any earlier
- * version must still produce the same state.
+ * version must still produce the same state. Each change advances `keyspace.revision`, which becomes the key's
+ * revision. `stampMs` is log time, the clock that all nodes share.
  */
 
 import { assert } from '@dcache/base';

@@ -44,14 +44,14 @@ export function clearDatabase(host: DatabaseHost, database?: number): Reply {
     const libraries = store.get(librariesKey)?.value;
     store.clear();
     if (libraries) restoreLibraries(store, libraries, host.revision + 1);
-  } else if (entryCount > 0) store.deleteGroup(database);
+  } else if (entryCount > 0) store.deleteGroup(database); // The store calls a database a group.
   host.emitChange('clear', noKey, ++host.revision, { database });
   return ok(host);
 }
 
 /**
  * Exchanges the entries of two databases. With `checksKeys`, fails and returns the offending key if a key would be
- * invalid in its new database.
+ * invalid in its new database. Only logs from earlier versions contain swaps without `checksKeys`.
  */
 export function swapDatabases(host: DatabaseHost, { databases, checksKeys }: SwapCommand): Reply {
   const { store } = host;
@@ -61,7 +61,8 @@ export function swapDatabases(host: DatabaseHost, { databases, checksKeys }: Swa
   const secondCount = store.countOf(second).entries;
   if (firstCount + secondCount > maxSwappedEntries) return { type: ReplyType.tooLarge, revision: 0 };
   if (canBeFull(host.eviction) && databases.includes(0)) {
-    // Only keys in database 0 are unprefixed, so swapping with that database changes key sizes.
+    // Only keys in database 0 are unprefixed, so swapping with that database changes key sizes. The longer keys must
+    // fit alongside `keptBytes`, the memory that eviction cannot free.
     const addedPrefixCount = first === 0 ? firstCount - secondCount : secondCount - firstCount;
     if (addedPrefixCount > 0 && store.keptBytes() + addedPrefixCount * databasePrefixBytes > store.stats().maxBytes)
       return { type: ReplyType.full, revision: 0 };

@@ -1,4 +1,7 @@
-/** Manages the hidden entry (`librariesKey`) that stores the libraries from Redis's `FUNCTION LOAD`. */
+/**
+ * Manages the hidden entry (`librariesKey`) that stores the libraries from Redis's `FUNCTION LOAD`. The same entry also
+ * stores the settings from `CONFIG SET`.
+ */
 
 import { CommandType, ConditionType, ifAbsent, librariesKey, type TransactionCommand } from '@dcache/protocol/commands';
 import type { Store } from '@dcache/store';

@@ -17,7 +17,7 @@ export interface Keyspace {
   revision: number;
   /** Enforces the memory limit. Undefined if there is none. */
   readonly limiter: MemoryLimiter | undefined;
-  /** Writes a value with the next revision. */
+  /** Writes a value with the next revision. If it is stored, the caller must advance `revision`. */
   put(key: Uint8Array, content: EntryContent): SetResult;
   /** Returns an expensive update's precomputed result, if there is one. */
   takePrepared(key: Uint8Array, update: ItemsUpdate): Prepared | undefined;
@@ -43,7 +43,7 @@ export interface EntryTable
  * return an error reply if the write does not fit.
  */
 export interface MemoryLimiter {
-  /** Makes room for the items that an update adds. `expiringFields` is the result of `timedFields`, if known. */
+  /** Makes room for the items that an update adds. `expiringFields` is the precomputed `Prepared.timed`, if any. */
   reserveForItems(key: Uint8Array, update: ItemsUpdate, expiringFields?: readonly Uint8Array[]): Reply | undefined;
   /** Makes room for a collection that replaces the key's entry. */
   reserveForCollection(key: Uint8Array, collection: Collection): Reply | undefined;

@@ -7,7 +7,9 @@ const maxPatches = 256;
 export class PatchedValue extends LargeValue {
   readonly at: number;
   readonly bytes: Uint8Array;
+  /** The value before this patch. It may itself be a `PatchedValue`. */
   readonly #old: LargeValue | Uint8Array;
+  /** The length of the chain of patches, including this one. */
   readonly #patchCount: number;
 
   constructor(entry: WithValue, at: number, bytes: Uint8Array) {
@@ -16,6 +18,7 @@ export class PatchedValue extends LargeValue {
     this.bytes = bytes;
     const { large } = entry;
     const priorPatchCount = large instanceof PatchedValue ? large.#patchCount : 0;
+    // Reading `entry.value` copies the value, which starts a new chain.
     this.#old = large && priorPatchCount < maxPatches ? large : entry.value;
     this.#patchCount = (priorPatchCount % maxPatches) + 1;
   }

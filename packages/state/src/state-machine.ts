@@ -66,8 +66,9 @@ const notFound: Reply = { type: ReplyType.notFound, revision: 0 };
  */
 export class CacheStateMachine implements StateMachine<readonly Reply[]> {
   readonly #content: CacheContent;
+  /** The name and address of each cluster member. Restoring a snapshot replaces this object. */
   directory: Directory = new Directory();
-  /** Called for each `SealCommand`. */
+  /** Called for each `SealCommand`, which reports that a backup handover has started or stopped. */
   onSeal: (isSealed: boolean) => void = () => {};
   /** The number of log entries with a write that did not fit. Local, not replicated. */
   refusals = 0;
@@ -77,6 +78,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
   #idempotency = new IdempotencyTable();
   #onReceipt: (content: Uint8Array | undefined) => void = () => {};
   readonly #onStamp: StampListener;
+  /** Called after a `configure` command or a snapshot has set the limits. */
   readonly #onBounds: (bounds: Bounds) => void;
 
   constructor(options: StoreOptions, onStamp: StampListener = () => {}, onBounds: (bounds: Bounds) => void = () => {}) {
@@ -180,8 +182,9 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
   }
 
   /**
-   * Called with the content of each applied receipt. Receives undefined if receipts may be missing, which happens after
-   * a snapshot or if one of the transaction's writes was rejected. The listener must not call this object.
+   * Called with each applied receipt, which holds the results of commands that the leader ran for another node (see
+   * `Atomic`). Receives undefined if receipts may be missing, which happens after a snapshot or if one of the
+   * transaction's writes was rejected. The listener must not call this object.
    */
   set onReceipt(listener: (content: Uint8Array | undefined) => void) {
     this.#onReceipt = listener;

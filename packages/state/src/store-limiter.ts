@@ -40,14 +40,15 @@ interface LimiterHost {
 const fullReply: Reply = { type: ReplyType.full, revision: 0, count: 0 };
 
 /**
- * Keeps the store within its limit. Without eviction, expired entries are removed before the cache counts as full,
- * because readers no longer see them.
+ * Keeps the store within its memory limit. If eviction cannot make room, expired entries are removed before the cache
+ * counts as full, because readers no longer see them. The `reserveFor…` methods return an error reply if a write does
+ * not fit, and undefined otherwise.
  */
 export class StoreLimiter implements MemoryLimiter {
   readonly #host: LimiterHost;
   /**
-   * Whether the function libraries left no room for other entries at the start of the log entry. Caching this saves a
-   * lookup on each write.
+   * Whether the hidden entry for Redis function libraries left no room for other entries at the start of the log entry.
+   * `CacheContent` sets it then, which saves a lookup on each write.
    */
   wasFilledByLibraries = false;
   #bulkBytes = 0;
@@ -81,6 +82,7 @@ export class StoreLimiter implements MemoryLimiter {
     return store.set(key, value, { revision, expiresAtMs, flags });
   }
 
+  /** Makes room for the items and field expiry times that an update adds. Counts large items for `takeBulkBytes`. */
   reserveForItems(
     key: Uint8Array,
     { collection, operation }: ItemsUpdate,

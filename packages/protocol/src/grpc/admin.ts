@@ -30,6 +30,7 @@ export interface NodeStatus {
   readonly rpcAddr: string;
   /** The cluster's ID, or undefined before the node joins one. */
   readonly cluster: string | undefined;
+  /** The node's Raft role: `leader`, `follower`, `candidate`, `pre-candidate` or `starting`. */
   readonly role: string;
   readonly term: number;
   /** The name of the leader. Undefined if it is unknown. */
@@ -40,9 +41,11 @@ export interface NodeStatus {
   readonly isDiskFull: boolean;
   readonly commitIndex: number;
   readonly appliedIndex: number;
+  /** The revision of the last applied write. */
   readonly revision: number;
   /** Log time of the last applied entry, as Unix time in milliseconds. */
   readonly stampMs: number;
+  /** The number of entries in the cache, as opposed to the log. */
   readonly entries: number;
   /** Logical size of all entries in bytes. */
   readonly liveBytes: number;

@@ -8,7 +8,10 @@ import { toStampMessage } from './requests.js';
 
 /** The names of the methods that a batch can contain. */
 export type BatchMethod = NonNullable<BatchCall['request']['case']>;
-/** The response or error of one call. It has no `case` if a read could not run at its position. */
+/**
+ * The response or error of one call. It has no `case` if a read could not run in order, usually because an earlier
+ * attempt had already applied the writes that follow it in the batch.
+ */
 export type BatchOutcome = BatchResult['response'];
 
 /** The maximum number of calls in a batch. A session can retain this many write results for retries. */

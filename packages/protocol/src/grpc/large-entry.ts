@@ -19,7 +19,8 @@ const field2Tag = 0x12;
 
 /**
  * Encodes a `GetResponse`. The library encodes nested messages separately, so it would copy a large value twice. For a
- * large value, the result comes from `lendBuffer`, and the value's own buffer goes back to the pool if it was lent.
+ * large value, the result comes from the buffer pool. If the value itself came from that pool, it is released, so the
+ * caller must not use it afterwards.
  */
 export function encodeGetResponse(response: GetResponse): Buffer {
   const { entry } = response;
@@ -31,8 +32,8 @@ export function encodeGetResponse(response: GetResponse): Buffer {
 }
 
 /**
- * Encodes a `BatchResponse`, copying each large value only once. The result may come from `lendBuffer`. The values are
- * not returned to the pool, because the server keeps them for retries.
+ * Encodes a `BatchResponse`, copying each large value only once. The result may come from the buffer pool. The values
+ * are not returned to the pool, because the server keeps them for retries.
  */
 export function encodeBatchResponse(batch: BatchResponse): Buffer {
   const getsByResult = batch.results.map(({ response }) => {

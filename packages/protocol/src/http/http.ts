@@ -36,6 +36,7 @@ export type HttpRequest =
   | {
       readonly kind: 'write';
       readonly key: Uint8Array;
+      /** The TTL in milliseconds: 0 for the server's default, or `noTtl` for no expiry. */
       readonly ttlMs: number;
       /** Set if the time to live has no unit, and was probably meant in seconds. */
       readonly unitWarning?: string;
@@ -60,6 +61,7 @@ export type HttpRequest =
       readonly idempotencyKey: string | undefined;
     }
   | HttpKeysRequest
+  /** A request for any other path of the server itself, such as `/-/metrics`. */
   | { readonly kind: 'internal'; readonly path: string };
 
 /** Parses a request line and its headers. Throws a `DcacheError`. */

@@ -4,21 +4,22 @@ import { decodeListpack } from './packed-lists.js';
 import { orUnreadable, PayloadError, PayloadReader, type Unreadable } from './payload-reader.js';
 
 /*
- * A dumped stream. Unless noted, numbers are encoded as lengths (see `payload-writer.ts`), and IDs as two lengths:
+ * A dumped stream. Redis stores its entries in blocks, called nodes. Unless noted, numbers are encoded as lengths (see
+ * `payload-writer.ts`), and IDs as two lengths:
  *
- *   count | count x (first id:string of 16 bytes | entries:string)
- *   entries | last id | first id | highest deleted id | entries added
- *   count | count x group
+ *   stream     count | count x node | metadata | count | count x group
+ *   node       first id:string of 16 bytes | listpack:string
+ *   metadata   entry count | last id | first id | highest deleted id | entries added
  *   group      name:string | last id | entries read | count | count x pending | count x consumer
  *   pending    id:16 bytes | delivered:u64 | deliveries
  *   consumer   name:string | last seen:u64 | count | count x id:16 bytes
  *
- * Before Redis 7.0, the first ID, the highest deleted ID, and the entries added and read are absent. A node's entries
- * form a listpack. It starts with a list of field names, which entries with the same fields do not repeat:
+ * Before Redis 7.0, the first ID, the highest deleted ID, and the entries added and read are absent. A node's listpack
+ * holds a header and then the entries. An entry with the `sameFields` flag reuses the header's field names:
  *
- *   entries | deleted entries | count | count x field | 0
- *   flags | difference of the id:2 x integer | count | count x (field | value) | number of elements
- *   flags | difference of the id:2 x integer | count x value | number of elements                    with `sameFields`
+ *   header     live entry count | deleted entry count | count | count x field | 0
+ *   entry      flags | id difference:2 x integer | count | count x (field | value) | number of elements
+ *   or         flags | id difference:2 x integer | count x value | number of elements      with `sameFields`
  */
 
 /**
@@ -38,11 +39,14 @@ export interface DumpedEntry {
   readonly fields: readonly Uint8Array[];
 }
 
+/** An entry that was delivered to `consumer` but not yet acknowledged. `deliveries` counts how often it was sent. */
 type Pending = Readonly<{ id: StreamId; consumer: Uint8Array; deliveredMs: number; deliveries: number }>;
+/** `seenMs` is the time of the consumer's last attempt to read, and `activeMs` of its last successful one, if any. */
 type Consumer = Readonly<{ name: Uint8Array; seenMs: number; activeMs: number | undefined }>;
 
 export interface DumpedGroup {
   readonly name: Uint8Array;
+  /** The ID of the last entry delivered to the group. */
   readonly lastId: StreamId;
   /** The number of entries that the group has read, or undefined if unknown. */
   readonly read: number | undefined;

@@ -7,7 +7,9 @@ import { nullArray, RespDouble, RespEncoded, RespError, type RespReply, RespSimp
 import { encodeRespReply } from './reply-writer.js';
 
 /*
- * The messages that carry leader tasks (jobs) and their results. A request without jobs ends an earlier request.
+ * Redis commands that read before they write, such as scripts, must run on the leader. A node forwards them as jobs,
+ * which other packages call leader tasks. These messages carry the jobs and their results. A request without jobs ends
+ * an earlier request.
  *
  *   request   number:varint | term:varint | nonce:u64 | count:varint | count x job
  *   job       3:u8 | version:u8 | flags:u8 | maxBytes:varint | count:varint | count x (kind:u8 | commands | checks)
@@ -29,8 +31,8 @@ export interface RemoteCommand {
 const stepKinds = ['single', 'transaction', 'part', 'wait'] as const;
 
 /**
- * One command, or a MULTI transaction. `part` is one round of a multi-round command. `wait` is a blocking command that
- * waits on the leader, and must be its job's only step.
+ * One command (`single`), or a MULTI transaction. `part` is one round of a command that removes many items in several
+ * rounds, such as XTRIM. `wait` is a blocking command that waits on the leader, and must be its job's only step.
  */
 export interface JobStep {
   readonly kind: (typeof stepKinds)[number];
@@ -87,13 +89,17 @@ export interface JobResults<Version = unknown> {
   readonly number: number;
   /** Whether the leader has finished with this request. */
   readonly isEnd: boolean;
+  /** `job` is an index into the request's `jobs`. A `DcacheError` means that the whole job failed. */
   readonly results: readonly (readonly [job: number, result: JobResult | DcacheError, version: Version])[];
 }
 
-// Append only: these numbers are part of the wire protocol.
+/** The type of an encoded `StepOutcome`. Append only: these numbers are part of the wire protocol. */
 const Tag = {
+  /** A reply that is already in RESP form. */
   encoded: 0,
+  /** A `RespError`. */
   error: 1,
+  /** A `DcacheError`. */
   fault: 2,
   list: 3,
   nullArray: 4,

@@ -15,7 +15,7 @@ export class RespProtocolError extends Error {
 /** A command that exceeds a limit. It was skipped, and the reader continues with the next one. */
 export class RespTooLargeError extends Error {
   override readonly name = 'RespTooLargeError';
-  /** The length of the skipped argument, or 0 if the command has too many arguments. */
+  /** The length of the longest oversized argument, or 0 if the command only has too many arguments. */
   readonly argumentBytes: number;
 
   constructor(argumentBytes: number) {
@@ -348,8 +348,8 @@ const isBlank = (byte: number): boolean => byte === 0x20 || (byte >= 0x09 && byt
 const escapes: Readonly<Record<string, number>> = { n: 0x0a, r: 0x0d, t: 0x09, b: 0x08, a: 0x07 };
 
 /**
- * Splits a line, such as an inline command, into words. `"…"` supports escapes, and `'…'` only `\'`. Undefined if a
- * quote is not closed.
+ * Splits a line, such as an inline command, into words. `"…"` supports escapes, and `'…'` only `\'`. Returns
+ * undefined if a quote is not closed, or if other text directly follows a closing quote.
  */
 export function splitLine(line: Uint8Array): readonly Uint8Array[] | undefined {
   const words: Uint8Array[] = [];

@@ -1,3 +1,9 @@
+/**
+ * Applies collection updates and moves to a `Keyspace`: checks types, makes room, assigns revisions and reports the
+ * changes. A prepared result was computed before its update reached the log (see `preparations.ts`). A refusal is a
+ * reply that is returned without applying the update.
+ */
+
 import {
   assert,
   type Collection,
@@ -120,7 +126,8 @@ function newEntryExpiryMs({ stampMs }: Keyspace, { newTtlMs }: ItemsUpdate): num
 
 /**
  * Edits a key's collection. If it changes, it gets the next revision. The destination of a transfer gets the one after
- * that, because the source is written first. The caller must advance `keyspace.revision`.
+ * that, because the source is written first. `change` receives a mutable draft of the collection, which is empty if the
+ * key is missing. The caller must advance `keyspace.revision`.
  */
 function edit(
   keyspace: Keyspace,

@@ -20,7 +20,10 @@ const wrongType: Refusal = { refusal: { type: ReplyType.wrongType, revision: 0 }
 /** `count` 3 means that a numeric sort found an element that is not a number. */
 const notNumber: Refusal = { refusal: { type: ReplyType.notInteger, revision: 0, count: 3 } };
 
-/** Combines, selects from or sorts collections. The result is not yet assigned to a key (see `Store.combining`). */
+/**
+ * Combines, selects from or sorts collections, yielding regularly so that the caller can pause. Returns an error reply
+ * (`Refusal`), or a new collection that the caller must assign to a key or discard (see `Store.combining`).
+ */
 export function* deriveItemsInSteps(
   store: Pick<Store, 'combining' | 'parting' | 'newDraft'>,
   type: CollectionType,

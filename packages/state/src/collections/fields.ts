@@ -1,4 +1,8 @@
-/** The operations for hash field expiry. */
+/**
+ * The operations for hash field expiry: `expire` changes the expiry of existing fields, and `putTimed` writes fields
+ * with an expiry. A draft is a mutable hash, and `stampMs` is the current log time, the clock that all nodes share. The
+ * generators yield between steps, so that long operations can be paused.
+ */
 import { ByteWriter, type Collection, type CollectionDraft, type Steps, TextSet, writeItem } from '@dcache/base';
 import {
   atTime,

@@ -20,8 +20,9 @@ const movesPerSorted = 4;
 const lengthIfAtLeast = ({ length }: readonly unknown[], min: number): number => (length < min ? 0 : length);
 
 /**
- * Estimates the cost of a collection update, in items moved. Returns 0 without reading the collection if the operation
- * itself limits the cost to `threshold`, as almost all updates do.
+ * Estimates the cost of a collection update, so that the leader can decide whether to prepare it. The unit is the cost
+ * of moving one item. Almost all updates are cheap, and return 0 without reading the collection: those that remove at
+ * most `threshold` items, and those with fewer arguments than `memberThreshold` or `elementThreshold`.
  */
 export function estimateMovedItems(
   store: Pick<Store, 'get' | 'peekMeta'>,

@@ -69,7 +69,7 @@ class Preparation {
     }
   }
 
-  /** Whether the update would have the same result now. */
+  /** Whether the update would have the same result now. `hasLost` means that the store was cleared or restored. */
   isCurrent(store: Store, stampMs: number): boolean {
     return (
       this.#store === store &&

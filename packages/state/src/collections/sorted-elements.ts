@@ -12,7 +12,7 @@ export interface Sorting {
   readonly most: number;
 }
 
-/** Returns an element's sort key, or undefined if it has none. */
+/** Returns an element's weight, the value by which it is sorted, as with `SORT … BY`. Undefined if it has none. */
 type WeightOf = (element: Uint8Array) => Uint8Array | undefined;
 
 /** The behavior that differs between the log's `sort` operation and Redis's SORT. */

@@ -1,3 +1,8 @@
+/**
+ * The entries of an overlay, which runs a script or transaction on top of the store without changing it (see
+ * `overlay.ts`). A check is a condition that a key is still as it was read. The checks enter the log with the writes.
+ */
+
 import {
   type CollectionDraft,
   type CollectionType,
@@ -28,6 +33,7 @@ export interface KeyState {
   entry: Stored | undefined;
   /** The collection of `entry`, if it is a private copy. */
   draft: CollectionDraft | undefined;
+  /** Whether the overlay has changed or deleted the key since its database was last cleared. */
   isWritten: boolean;
   /** Whether the key exists in the store but its access has not yet been recorded for eviction. */
   needsTouch: boolean;
@@ -45,8 +51,9 @@ export interface UsedKeys {
   max: number;
   /** Each accessed key that exists in the store raises `max` by this much. Nonzero only for scripts. */
   bonus: number;
-  /** The total number of items in these keys' collections. `largest` is the size of the largest collection. */
+  /** The total number of items in these keys' collections. */
   items: number;
+  /** The number of items in the largest of these collections. */
   largest: number;
 }
 
@@ -86,7 +93,7 @@ export class OverlayEntries implements EntryTable {
   #recentStates = new Map<string, KeyState>();
   /** Key states that `shrink` had to keep in full. */
   #retainedStates: Map<string, KeyState> | undefined;
-  /** Keys that `shrink` reduced to a marker. A full state for the same key takes precedence. */
+  /** Keys of which `shrink` kept only whether they were read or deleted. A full state takes precedence. */
   #markers: Map<string, 'read' | 'deleted'> | undefined;
   /** Absent keys removed by `shrink`, kept so that each counts once. Unused for scripts, which can read too many. */
   #absentNames: Set<string> | undefined;
@@ -178,6 +185,7 @@ export class OverlayEntries implements EntryTable {
     return this.accessKey(key).entry;
   }
 
+  /** Unlike in the store, this counts as an access, because the command's result may depend on it. */
   peekMeta(key: Uint8Array): Stored | undefined {
     return this.accessKey(key).entry;
   }
