@@ -63,5 +63,5 @@ test('requests that are too large for the heap fail without effect, and the proc
   await assert.rejects(client.eval("while true do redis.call('PUBLISH', 'c', 'm') end", 0), /nothing was done/);
   assert.equal(await client.exists('1', 'set'), 0);
   for (let round = 0; round < 4; round++) await client.rpush('list', new Array(100_000).fill(1));
-  await assert.rejects(client.sort('list', 'STORE', 'sorted'), /sorting at most/);
+  await assert.rejects(client.sort('list', 'STORE', 'sorted'), /to sort at most/);
 });

@@ -65,7 +65,7 @@ export class BackupKeys {
   /** Explains how to read an object whose key is missing. An undefined `id` means that the object is unencrypted. */
   adviceFor(id: string | undefined): string {
     if (id === undefined)
-      return `is not encrypted; to read it, add the word none to ${this.#option}, before the key. To encrypt, put the key first once all instances have it`;
+      return `is not encrypted; to read it, add the word none to ${this.#option}, before the key. To start encrypting, move the key to the front once all instances have it`;
     const ids = this.#keys.flatMap((key) => key?.id ?? []);
     const configuredKeys = ids.length === 0 ? 'no key' : `only ${ids.join(', ')}`;
     const orderAdvice = ids.length === 0 ? '' : '. List it first to keep it as the active key';

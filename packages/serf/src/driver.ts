@@ -228,7 +228,7 @@ export class Driver {
       this.run((_, nowMs) => core.setAddress(nowMs, addr));
       logger.info(
         { address: describeEndpoint(core.endpoint) },
-        'advertising the local address of a connection with another host',
+        'advertising the address that this node uses to communicate with another host',
       );
     }
     return encodePushPull(core.localState(isJoin));

@@ -89,7 +89,7 @@ test('--replace deletes only in the databases that the export writes', { skip: n
   await source.set('k', 'v');
   await target.pipeline().set('old', 'v').function('LOAD', library).select(2).set('foreign', 'v').exec();
   for (const path of ['', '/0'])
-    assert.match(await exportTo(url + path, '--replace'), /^0 .*keeps its keys in database 2/s);
+    assert.match(await exportTo(url + path, '--replace'), /^0 .*target's keys in database 2 are left unchanged/s);
   await source.move('k', 2);
   assert.match(await exportTo(`${url}/0`, '--replace'), /^4 .*also delete 1 key in database 2/);
   assert.deepEqual([await target.keys('*'), await target.fcall('one', 0)], [['foreign'], 1]);

@@ -225,7 +225,7 @@ test('unusable files, and unprotected listening on all addresses, are refused wi
     [withCertificate({ cert: join(folder, 'tokens'), key: good.key }), /tokens contains no certificate in PEM format/],
     [
       ['--id', 'y', ...withCertificate(good), '--peer-tls-ca-file', nodesCa.cert],
-      /--server-tls-cert-file .* is not for this node: it has the names x, localhost, but .* must match --id y\b/,
+      /--server-tls-cert-file .* is not valid for this node: it has the names x, localhost, but .* must match --id y\b/,
     ],
     [['--peer-tls-ca-file', nodesCa.cert], /TLS needs --server-tls-cert-file/],
     [['--encrypt', 'short'], /--encrypt cannot be used: .*it must be 16, 24 or 32 bytes in base64/],

@@ -50,7 +50,7 @@ export function addImportCommand(
         'dryRun',
       ),
     )
-    .option('--no-sync', 'with --follow: avoid connecting as a replica, which can cause the source to fork');
+    .option('--no-sync', 'with --follow: do not connect as a replica; a replica can cause the source to fork');
   addCopyOptions(importCommand, 'source').action((sources: string[], flags: Flags, self: Command) => {
     const urlText = sources.find(isUrl);
     const url = urlText === undefined ? undefined : parseSourceUrl(urlText);

@@ -116,9 +116,9 @@ test('a node whose data only its peers have does not guess how they read the sec
   const environment = { SECRET_OF_THE_SHOP: secret, DCACHE_PEERS: '127.0.0.1:7946' };
   for (const literal of ['${SECRET_OF_THE_SHOP:?}', '$SECRET_OF_THE_SHOP']) {
     const read = (more = {}) => parse('--dotenv', `DCACHE_SECRET=${literal}`, { ...environment, ...more });
-    assert.throws(read, /took literally/);
+    assert.throws(read, /version 0\.7\.0 used literally/);
     assert.deepEqual(read({ DCACHE_SECRET: literal }).secret, [literal]);
-    assert.match(read({ DCACHE_BACKUP: 's3://bucket/shop' }).warnings, /took literally/);
+    assert.match(read({ DCACHE_BACKUP: 's3://bucket/shop' }).warnings, /version 0\.7\.0 used literally/);
   }
   assert.deepEqual(parse('--dotenv', 'DCACHE_SECRET=${SECRET_OF_THE_SHOP}', environment).secret, [secret]);
 });

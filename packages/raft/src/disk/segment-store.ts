@@ -371,7 +371,7 @@ export class SegmentStore {
           if (this.#blockedWrites === 0)
             logger.error(
               { directory },
-              isOutOfDescriptors ? 'no more files can be opened for the log' : 'the disk is full',
+              isOutOfDescriptors ? 'cannot open a log file: too many open files' : 'the disk is full',
             );
           if (!isBlocked) this.#blockedWrites++;
           isBlocked = true;

@@ -168,7 +168,7 @@ async function setConfig(args: Arguments, { server }: RespClient): Promise<RespR
       if (text === currentValues[name] && (server.engine || !settingsWithFlags.has(name))) return {};
       // With an engine (an external Valkey or Redis that holds the data), only the slow log belongs to this node.
       if (server.engine && name !== 'latency-monitor-threshold')
-        throw new RespError('this node uses an engine; change the setting there');
+        throw new RespError('this setting cannot be changed with --engine; change it in the external server');
       return parseChange(name, text, server);
     } catch (error) {
       if (!(error instanceof RespError)) throw error;

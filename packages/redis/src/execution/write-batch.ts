@@ -35,7 +35,10 @@ import { maxGroupedArguments, mayNeedTask, type Step } from './step.js';
 export const maxBatchReadBytes = 2_097_152;
 
 const missedReadError = (): DcacheError =>
-  new DcacheError('busy', 'this node could not read between the writes of the pipeline; send the read again');
+  new DcacheError(
+    'busy',
+    'this node could not run this read in order with the writes of its pipeline; send the read again',
+  );
 
 /** Returns how many transaction writes a command expands to. */
 export function writeCount(write: Command): number {

@@ -105,7 +105,7 @@ export class Subscriptions {
   #reserve(client: Subscriber, bytes: number): void {
     if (this.#memoryLimit.take(client, bytes)) return;
     throw new RespError(
-      `ERR the new subscriptions need ${bytes} bytes, but clients are already using ${this.#memoryLimit.bytes} of ${maxTotalNameBytes}, and one client may use only as much as it leaves free for others. Nothing was subscribed`,
+      `ERR the new subscriptions need ${bytes} bytes, which would exceed this client's share of the subscription memory; ${this.#memoryLimit.bytes} of ${maxTotalNameBytes} bytes are in use. Nothing was subscribed`,
     );
   }
 

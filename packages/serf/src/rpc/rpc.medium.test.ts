@@ -192,7 +192,7 @@ test('tags can be changed, and unknown commands and invalid ids are refused', as
   client.send('dance', 3, (out) => out.map(0));
   assert.deepEqual(await client.next(), { Error: 'Unsupported command', Seq: 3 });
   client.send('list-keys', 4);
-  assert.match(String((await client.next())['Error']), /1 of 1 members reported a failure/);
+  assert.match(String((await client.next())['Error']), /1 of 1 members responded, and 1 reported an error/);
   assert.deepEqual((await client.next())['Messages'], { one: 'Keyring is empty (encryption not enabled)' });
 });
 

@@ -215,7 +215,7 @@ export class RpcSession {
     const isComplete = report.errors === 0 && report.answers === report.nodes;
     const error = isComplete
       ? ''
-      : `${report.errors} of ${report.nodes} members reported a failure, ${report.answers} responded`;
+      : `the key operation failed: ${report.answers} of ${report.nodes} members responded, and ${report.errors} reported an error`;
     this.#send(writeKeyReport(startReply(seq, error), report));
   }
 

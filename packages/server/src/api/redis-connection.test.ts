@@ -77,7 +77,7 @@ test('a read that has missed its place fails, and does not see later writes', as
   one.state.missesReads = true;
   await one.tell('SET a a\r\nGET a\r\nSET a b\r\n');
   while ((await one.answer()) > 0);
-  assert.match(one.said, /^\+OK\r\n-BUSY this node could not read between the writes.*\r\n\+OK\r\n$/);
+  assert.match(one.said, /^\+OK\r\n-BUSY this node could not run this read in order with the writes.*\r\n\+OK\r\n$/);
 });
 
 test('a large read runs between two batches', async () => {

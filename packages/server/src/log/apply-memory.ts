@@ -16,6 +16,6 @@ export function checkApplyMemory(command: Command, store: Pick<Store, 'borrow'>)
   if ((store.borrow(update.operation.from)?.collection?.size ?? 0) > maxSortedElements)
     throw new DcacheError(
       'too-large',
-      `the memory of this node allows sorting at most ${maxSortedElements} elements; nothing was done`,
+      `this node has enough memory to sort at most ${maxSortedElements} elements; nothing was done`,
     );
 }

@@ -55,7 +55,7 @@ export class BootstrapVote {
       .filter(({ name }) => name < this.#name)
       .sort((a, b) => (a.name < b.name ? -1 : 1));
     let obstacle = clusterOwner
-      ? `${clusterOwner.name} has a cluster, or is about to bootstrap one`
+      ? `${clusterOwner.name} already belongs to a cluster, or is about to bootstrap one`
       : this.#describeShortfall(participants, alive.length + 1, listedCount);
     if (preferredNode) obstacle ??= `${preferredNode.name} will bootstrap the cluster`;
 

@@ -42,7 +42,7 @@ test('a certificate without the name of its own node is refused, and the error h
   ] as const)
     assert.throws(() => make('node1', server, peer), {
       name: 'TypeError',
-      message: `--${flag} ${others.cert} is not for this node: it has the names node2, localhost, but with --peer-tls-ca-file, its common name or a DNS name must match --id node1`,
+      message: `--${flag} ${others.cert} is not valid for this node: it has the names node2, localhost, but with --peer-tls-ca-file, its common name or a DNS name must match --id node1`,
     });
   assert.throws(() => make('node1', own), { message: /^--peer-tls-ca-file needs --peer-tls-cert-file and its key/ });
 });
@@ -75,9 +75,9 @@ test('a peer with the certificate of another node is refused, on either side', {
     await until('it was answered', () => answered.length > 0);
     const judge = make('node1', own, own);
     assert.equal(judge.peerFault(answered[0]!, 'node2'), undefined);
-    assert.equal(judge.peerFault(answered[0]!, 'impostor'), 'its certificate is not for impostor');
+    assert.equal(judge.peerFault(answered[0]!, 'impostor'), 'its certificate is not valid for impostor');
     await assert.rejects(once(dial('impostor'), 'secureConnect'), {
-      message: `the certificate at 127.0.0.1:${port} is not for impostor`,
+      message: `the certificate presented by 127.0.0.1:${port} is not valid for impostor`,
     });
   } finally {
     for (const socket of [...answered, ...dialled]) socket.destroy();

@@ -124,7 +124,7 @@ export class Tls {
         if (!provesNames) return checkServerIdentity(host, certificate);
         if (name !== undefined && namesOf(certificate).has(name)) return undefined;
         return new Error(
-          `the certificate at ${formatAddress(host, address.port)} is not for ${name ?? 'any known node'}`,
+          `the certificate presented by ${formatAddress(host, address.port)} is not valid for ${name ?? 'any known node'}`,
         );
       },
     });
@@ -147,7 +147,7 @@ export class Tls {
       return 'it has no certificate from a trusted CA';
     if (!certificate.fingerprints.some((fingerprint) => peerRoots.has(fingerprint)))
       return 'its certificate is not from the peer CA';
-    return certificate.names.has(name) ? undefined : `its certificate is not for ${name}`;
+    return certificate.names.has(name) ? undefined : `its certificate is not valid for ${name}`;
   }
 }
 
@@ -198,7 +198,7 @@ function checkOwnName(flag: string, file: string | undefined, { cert }: SecureCo
   if (names.has(name)) return;
   const actualNames = names.size === 0 ? 'no names' : `the names ${[...names].join(', ')}`;
   throw new TypeError(
-    `--${flag} ${file} is not for this node: it has ${actualNames}, but with --peer-tls-ca-file, its common name or a DNS name must match --id ${name}`,
+    `--${flag} ${file} is not valid for this node: it has ${actualNames}, but with --peer-tls-ca-file, its common name or a DNS name must match --id ${name}`,
   );
 }
 

@@ -176,4 +176,4 @@ function differenceFromCompose(value: string): string | undefined {
 }
 
 const escapeDifference =
-  'a backslash stays in the value here, but Compose treats it as an escape; use quotes in which the value needs no escape';
+  'a backslash stays in the value here, but Compose treats it as an escape; change the type of quotes so that the value needs no escape';

@@ -161,7 +161,7 @@ function expandSecret(rawValue: string, expansion: Expansion): string {
     return legacyText;
   }
   if (mayBeInUse && legacyText !== text && deployment.age === 'unknown') {
-    const ambiguity = `has a placeholder that version 0.7.0 took literally; to join such instances, set ${variable} to that text in the environment. Otherwise write a plain \${NAME}`;
+    const ambiguity = `has a placeholder that version 0.7.0 used literally; to join instances started with that version, set ${variable} to the literal text in the environment. Otherwise write a plain \${NAME}`;
     if (deployment.dependsOnPeers && variable === 'DCACHE_SECRET') throw createError(ambiguity);
     warn(ambiguity);
   }

@@ -95,7 +95,7 @@ export class WatchService {
     if (!this.#limit.take(client, bytes))
       throw new DcacheError(
         'busy',
-        `watches already use ${this.#limit.bytes} of ${maxFilterBytes} bytes, and this watch would exceed the client's share`,
+        `this watch would exceed the client's share of the memory for watches; ${this.#limit.bytes} of ${maxFilterBytes} bytes are in use`,
       );
     const watch = new OpenWatch(
       clusterId,

@@ -72,7 +72,9 @@ export async function prepareExport(options: ExportCheck): Promise<void> {
   if (existing === 'replace' && (hasLibraries || (await target.size()) > 0)) await checkReplacement(options, missing);
 
   for (const database of await target.otherDatabases())
-    report.notes.add(`the target keeps its keys in database ${database}, which is empty in the source`);
+    report.notes.add(
+      `the target's keys in database ${database} are left unchanged, because that database is empty in the source`,
+    );
   const policy = (await target.info()).get('maxmemory_policy') ?? 'noeviction';
   if (policy !== 'noeviction' && source.info.get('maxmemory_policy') === 'noeviction')
     report.notes.add(`the target evicts keys (${policy}), unlike the source; queues and sessions need noeviction`);

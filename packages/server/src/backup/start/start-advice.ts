@@ -12,7 +12,8 @@ export function handoverWarning(url: string, head: Head, usesDiscovery: boolean)
   const remedy = settingAdvice('discovery', (name) => `${name} set to backup`, settingName('join'));
   if (!usesDiscovery)
     return `${cost}. To avoid this, let new instances join the running ones, with ${remedy} (docs/failover.md)`;
-  if (!head.addresses) return `${cost}. It runs without discovery; later deployments will join this instance instead`;
+  if (!head.addresses)
+    return `${cost}. That cluster runs without discovery; later deployments will join this instance instead`;
   return `${cost}. Failed to join it at ${head.addresses.join(', ')}. Give all instances the same secret, ${networkAdvice()}`;
 }
 

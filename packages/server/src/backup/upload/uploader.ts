@@ -39,7 +39,7 @@ export interface UploadingNode {
 export class ForeignBackupError extends BackupError {
   constructor(url: string, { cluster, predecessors }: Head, ownCluster: string) {
     const foreignMessage = predecessors.includes(ownCluster)
-      ? `cluster ${cluster} has taken over the backup ${url} from this cluster ${ownCluster}`
+      ? `cluster ${cluster} has taken over the backup ${url} from this cluster (${ownCluster})`
       : `${url} contains the backup of cluster ${cluster}, but this is cluster ${ownCluster}`;
     const divergedMessage = `${url} has a diverged timeline of cluster ${ownCluster}: this node's data is a copy or was truncated`;
     super('foreign', cluster === ownCluster ? divergedMessage : foreignMessage);
