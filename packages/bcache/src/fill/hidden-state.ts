@@ -22,7 +22,7 @@ export function findHiddenProperty(value: object): string | undefined {
 
 /** Finds extra state on an array, map or other container, whose key includes only its content. */
 export function findExtraProperty(value: object): string | undefined {
-  if (value instanceof RegExp && value.lastIndex !== 0) return 'a regular expression with a lastIndex';
+  if (value instanceof RegExp && value.lastIndex !== 0) return 'a regular expression with a non-zero lastIndex';
   if (ArrayBuffer.isView(value) && !(value instanceof DataView)) {
     // Compare with a fresh view of the same memory, because listing the keys would create a string for each element.
     const { buffer, byteOffset, length } = value as Uint8Array;

@@ -160,7 +160,10 @@ test('a second class with the same name is refused', () => {
     })();
   const classes = new Map();
   assert.equal(serializeArguments('find', [filter()], classes), '[Filter{"age":30}]');
-  assert.throws(() => serializeArguments('find', [filter()], classes), /a second class with the name 'Filter'/);
+  assert.throws(
+    () => serializeArguments('find', [filter()], classes),
+    /a class whose name 'Filter' is already used by a different class/,
+  );
 });
 
 test('arguments that show all their data keep their keys', () => {

@@ -144,7 +144,7 @@ function registerClass(type: string, prototype: object, classes: Classes): strin
   if (previousEntry === undefined) classes.set(type, identity);
   return previousEntry === undefined || previousEntry === identity
     ? undefined
-    : `an instance of a second class with the name '${type}'`;
+    : `an instance of a class whose name '${type}' is already used by a different class`;
 }
 
 function unsupportedArgumentError({ name, index }: ArgumentContext, problem: string): ArgumentError {

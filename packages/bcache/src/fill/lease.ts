@@ -69,7 +69,7 @@ const outcome: Field<LeaseOutcome> = {
   write: varint.write,
   read: (reader) => {
     const value = reader.u8();
-    if (value > LeaseOutcome.timeout) throw new BytesError(`unknown outcome ${value}`);
+    if (value > LeaseOutcome.timeout) throw new BytesError(`unknown lease outcome ${value}`);
     return value as LeaseOutcome;
   },
 };

@@ -83,7 +83,9 @@ export function readHello(identity: Identity, bytes: Uint8Array): Hello {
   if (keys.length === 0 && peerKeyId.length > 0) throw handshakeError('the peer has a key, but this node has none');
   const key = keys.find((candidate) => sameBytes(keyId(candidate), peerKeyId));
   if (keys.length > 0 && key === undefined)
-    throw handshakeError(peerKeyId.length === 0 ? 'the peer has no key' : 'the peer has a different key');
+    throw handshakeError(
+      peerKeyId.length === 0 ? 'the peer has no key, but this node requires one' : 'the peer has a different key',
+    );
   return { node, incarnation, bytes, nonce, key };
 }
 

@@ -7,7 +7,7 @@ export interface PeerFault {
 }
 
 const remedies: Readonly<Record<JoinReason, string>> = {
-  'same-name': 'Set it with the peerId option.',
+  'same-name': 'Set the id with the peerId option.',
   unresolved: 'Correct the host name in peers.',
   'not-listening': 'Nothing is listening there; start the other node, or correct peers.',
   label: 'Those nodes belong to another cluster; use the same cluster option on all nodes.',

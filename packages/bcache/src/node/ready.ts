@@ -41,7 +41,7 @@ export async function waitUntilReady(source: ReadySource, options: ReadyOptions)
   if (signal !== undefined) checkSignal(signal);
   if (minMembers > 1 && !source.network.isShared)
     throw new ArgumentError(
-      `ready cannot wait for ${show(members)} members, because a cache without listen has no peers`,
+      `ready cannot wait for ${show(members)} members, because a cache without listen or bus has no peers`,
     );
   signal?.throwIfAborted();
   let hasStoppedWaiting = false;

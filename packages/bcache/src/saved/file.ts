@@ -112,10 +112,11 @@ export async function* readChunks(path: string, file: FileHandle): AsyncGenerato
   for (let count = 0; ; count++) {
     const { length, check } = decodeHeader(await readBytes(headerBytes));
     if (length === 0) {
-      if (check !== count) throw damagedError(`expected ${check} parts, got ${count}`);
+      if (check !== count) throw damagedError(`expected ${check} chunks, got ${count}`);
       return;
     }
-    if (length > maxChunkBytes) throw damagedError(`the part at offset ${at} has an invalid length of ${length} bytes`);
+    if (length > maxChunkBytes)
+      throw damagedError(`the chunk at offset ${at} has an invalid length of ${length} bytes`);
     const chunk = await readBytes(length);
     if (crc32(chunk) !== check) throw damagedError(`checksum mismatch in ${length} bytes at offset ${at - length}`);
     yield chunk;

@@ -184,7 +184,7 @@ export class StateReceiver {
         this.records++;
         onRecord(change);
         this.#markSeen(change);
-      } else throw new BytesError(`state transfer contains unknown part kind ${kind}`);
+      } else throw new BytesError(`state transfer contains unknown item kind ${kind}`);
     }
   }
 
