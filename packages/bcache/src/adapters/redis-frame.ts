@@ -1,4 +1,5 @@
-// The format of a pub/sub message. Numbers are big-endian.
+// The format of a pub/sub message. Numbers are big-endian. A lane is the send queue of one channel (`redis-lane.ts`),
+// and a position is a byte offset in its output.
 //
 //    0  u8   version
 //    1  u8   kind
@@ -28,7 +29,7 @@ const sizeFieldOffset = 16;
 const offsetFieldOffset = 20;
 const partDataOffset = 24;
 
-/** A piece of a message to one peer (`direct`) or to all peers (`shared`). A lane is a channel's send queue. */
+/** A piece of a message to one peer (`direct`) or to all peers (`shared`). */
 export interface Part {
   readonly kind: 'direct' | 'shared';
   readonly position: number;

@@ -5,6 +5,7 @@ import { Assembler, Lane } from './redis-lane.js';
 
 export interface SessionSetup {
   readonly localMember: BusMember;
+  /** A random ID for this run of the node, which also names its own channel. */
   readonly instance: string;
   readonly maxQueueBytes: number;
   readonly handlers: BusHandlers;
@@ -21,6 +22,7 @@ interface Peer {
   silentTicks: number;
 }
 
+/** The name of the channel to which all nodes subscribe. */
 export const everyone = 'all';
 /** A peer or connection has failed after this many silent ticks. Unlike a time limit, this tolerates our own pauses. */
 export const maxSilentTicks = 5;

@@ -3,8 +3,8 @@ import type { MemoryNamespace } from './memory-namespace.js';
 import type { CounterOptions } from './namespace-options.js';
 
 /**
- * Loads keys from the second tier into memory, unless their values are already complete there. Returns the fresh values
- * that were read.
+ * Loads keys from the second tier into memory, unless memory already has their complete values. Returns the fresh
+ * values that were read.
  */
 export type Recover<V> = (keys: readonly string[]) => Promise<ReadonlyMap<string, V>>;
 
@@ -71,7 +71,10 @@ export class AsyncNamespace<V> {
   }
 }
 
-/** Whether the in-memory value is known to be complete. A number may be a counter that lost parts in an eviction. */
+/**
+ * Whether the in-memory value can be returned without reading the second tier. A number cannot, because it may be a
+ * counter that lost some increments in an eviction.
+ */
 function isComplete(value: unknown): boolean {
   return value !== undefined && typeof value !== 'number';
 }

@@ -3,7 +3,7 @@ import type { Space, SpaceCounters } from '../core/memory/space.js';
 /** A namespace's current size on this node, and its counters since startup. */
 export interface NamespaceStats extends Readonly<SpaceCounters> {
   readonly keys: number;
-  /** Size of keys, tags and encoded values. */
+  /** Size of the keys and tags, plus the estimated memory of the values. */
   readonly bytes: number;
 }
 

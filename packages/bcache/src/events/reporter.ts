@@ -12,7 +12,7 @@ export interface ReporterOptions {
   readonly isAlone: () => boolean;
 }
 
-/** Context for an error, such as the affected key or peer. */
+/** Context for an error, such as the affected key, or the event whose listener threw it. */
 export interface ReportFields {
   readonly namespace?: string;
   readonly key?: string;

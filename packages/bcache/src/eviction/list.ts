@@ -50,6 +50,7 @@ export class SlotList {
     this.tail = slot;
   }
 
+  /** Returns the newer neighbor of a slot, or -1. */
   next(slot: number): number {
     return this.#slots.links[slot * 2 + 1]!;
   }

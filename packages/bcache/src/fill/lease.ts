@@ -31,7 +31,11 @@ export type LeaseOutcome = (typeof LeaseOutcome)[keyof typeof LeaseOutcome];
 export const LeaseWait = { refresh: 0, yes: 1, no: 2 } as const;
 export type LeaseWait = (typeof LeaseWait)[keyof typeof LeaseWait];
 
-/** Messages between a node that wants to fill a key and the key's coordinator, which grants one lease at a time. */
+/**
+ * Messages between a node that wants to fill a key (load its value for `getOrSet`) and the key's coordinator, which
+ * grants one lease at a time. The coordinator replies to `ask` with `grant`, or with `done` if the node gets no lease.
+ * The holder ends its lease with `release`.
+ */
 export type LeaseMessage =
   | {
       readonly type: typeof LeaseType.ask;

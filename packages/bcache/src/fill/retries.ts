@@ -3,12 +3,13 @@ import { fullKey } from '../core/memory/space.js';
 
 /** The value that a refresh would replace. It is either fresh, or expired but within its grace period. */
 export interface RefreshTarget {
-  /** Identifies the value. */
+  /** The cluster time of the value's write, which identifies the value. */
   readonly stamp: number;
   readonly graceMs: number;
 }
 
 interface Failure {
+  /** The stamp of the value that could not be refreshed. The backoff applies only while the key has that value. */
   readonly stamp: number;
   /** Failed refreshes of this value on this node. 0 if the refresh was only postponed. */
   readonly count: number;

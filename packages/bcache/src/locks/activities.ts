@@ -4,8 +4,10 @@ import { inNextTurn } from '../time/turn.js';
 import type { Flight } from './flight.js';
 
 /**
- * Tracks which filler or updater is making the current call, in order to detect functions that wait for themselves.
- * This slightly slows down every promise in the process, so it is enabled only while such a function is running.
+ * Tracks which filler (`getOrSet` callback) or updater (`update` callback) is making the current call, in order to
+ * detect functions that wait for themselves. A `Flight` represents each running fill or update.
+ *
+ * Tracking slightly slows down every promise in the process, so it is enabled only while such a function is running.
  */
 export class Activities {
   readonly #storage = new AsyncLocalStorage<Flight>();

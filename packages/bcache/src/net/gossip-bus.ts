@@ -18,6 +18,7 @@ import { incarnationTag, parseIncarnation, portTag, protocolTag, startedMsOf } f
 
 export interface GossipBusOptions extends ResolvedNetwork {
   readonly node: string;
+  /** Identifies this run of the node. It changes on every restart. */
   readonly incarnation: string;
   readonly listen: string;
   readonly maxQueueBytes: number;
@@ -52,6 +53,7 @@ export class GossipBus implements Bus {
   /** Outgoing streams by member name. `instance` changes when the member restarts or moves to another address. */
   readonly #links = new Map<string, { link: Link; instance: string; member: BusMember }>();
   #isStopped = false;
+  /** Keeps looking for nodes at the configured addresses. */
   #seeker: Seeker | undefined;
   readonly #formerMembers: FormerMembers;
   /** Decides whether a discovered node belongs to this application. */
@@ -106,7 +108,10 @@ export class GossipBus implements Bus {
     await this.#join(this.#serf);
   }
 
-  /** Reports that the cache contains data, so that this node no longer announces itself as an empty seed. */
+  /**
+   * Reports that the cache contains data, so that a node without `peers` stops announcing that it is empty. A closing
+   * node may hand its data to such an empty node (`own-pool.ts`).
+   */
   onData(): void {
     this.#pool.onData();
   }

@@ -20,6 +20,7 @@ import { CacheError } from '../errors.js';
 export interface Identity {
   readonly cluster: string;
   readonly node: string;
+  /** Identifies this run of the node. It changes on every restart. */
   readonly incarnation: string;
   /** Keys of at least 16 bytes. The first one is used to send. Without keys, streams are not encrypted. */
   readonly keys: () => readonly Uint8Array[];

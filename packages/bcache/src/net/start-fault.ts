@@ -1,7 +1,10 @@
 import { CacheError } from '../errors.js';
 import { parseListen } from './port-range.js';
 
-/** Reasons why a node cannot listen, and what to do. */
+/**
+ * What to do if a node cannot listen, by error code. `address` is the code of a Serf error; the others are system error
+ * codes.
+ */
 const remedies: Readonly<Record<string, string>> = {
   EADDRINUSE: 'another process is using the port; stop it, or choose another port',
   EADDRNOTAVAIL: 'the address does not belong to this machine; use a local address, or 0.0.0.0 for all interfaces',

@@ -1,4 +1,7 @@
-/** The gossip tags in which a member announces its stream port, incarnation and protocol version. */
+/**
+ * The gossip tags in which a member announces its stream port, incarnation and protocol version. An incarnation
+ * identifies one run of a node.
+ */
 export const portTag = 'bcache_port';
 export const incarnationTag = 'bcache_inc';
 export const protocolTag = 'bcache_protocol';

@@ -140,6 +140,7 @@ export class Parts {
         inMicrotask(() => reporter.report(new CacheError('too-large', message), { namespace, key }));
       },
       onEvict: tier && ((space, key, record) => tier.evicting(space, key, record)),
+      // A mark is the record of a cleared namespace, or of an invalidated tag or prefix.
       onMark: (change) => {
         this.loader.invalidated();
         tier?.mark(change, change.origin === this.replica.replicator.origin);
@@ -147,7 +148,10 @@ export class Parts {
     });
   }
 
-  /** Identifies the value, possibly expired, that a fill would replace. The stamp is 0 if this node has none. */
+  /**
+   * Identifies the value, possibly expired, that a fill would replace, by its stamp (the cluster time of its write).
+   * The stamp is 0 if this node has no value.
+   */
   #refreshTargetOf(spaceName: string, key: string): RefreshTarget {
     const { store } = this.replica;
     const slot = store.entries.find(store.space(spaceName), key);

@@ -20,7 +20,7 @@ export class Marks {
   /** The prefixes that have a mark, by namespace. */
   readonly #prefixes = new Map<string, Prefixes>();
   readonly old: OldMarks = new OldMarks();
-  /** All entries up to this stamp count as deleted. */
+  /** All entries with a stamp (the cluster time of their write) up to this value count as deleted. */
   #floor = 0;
 
   /** Records a mark. Returns false if the same or a newer mark is already known. */

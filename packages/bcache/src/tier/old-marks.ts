@@ -36,7 +36,7 @@ function idOfMark({ kind, space, key }: Change): number {
  * the same stem. That can hide a valid value, but never exposes a deleted one (docs/design/bcache.md#the-second-tier).
  */
 export class OldMarks {
-  /** The highest stamp of any mark. */
+  /** The highest stamp (cluster time) of any mark, or 0 if there are no marks. */
   latestStamp = 0;
   /** The stamp of each mark, by its hash. Values up to that stamp are deleted. */
   readonly #stamps = new Map<number, number>();

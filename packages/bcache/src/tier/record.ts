@@ -15,7 +15,10 @@ export function storeKeyOf(cluster: string, space: string, key: string): string 
 /** The format version, stored as the first character of a record. */
 const version = '1';
 
-/** Converts a record to text, which any store accepts: the version, the origin, and the encoded change in base64. */
+/**
+ * Converts a record to text, which any store accepts: the format version, followed in base64 by the origin (the node
+ * that wrote the record) and the encoded change.
+ */
 export function writeRecord(change: Change): string {
   const writer = new ByteWriter(change.value.length + change.key.length * 3 + 256).text(change.origin);
   writeChange(writer, { dot: 0, space: undefined }, change);

@@ -28,7 +28,7 @@ export interface Lock {
   readonly id: number;
   readonly space: string;
   readonly key: string;
-  /** The stamp to assign to the update. */
+  /** The stamp to assign to the update. A stamp is the cluster time that orders writes. */
   readonly stamp: number;
   /** Values with a lower stamp than this have been deleted. */
   readonly floor: number;
@@ -75,7 +75,10 @@ export class Coordinator {
   /** IDs of the locks that this node has requested or holds. */
   readonly #activeLockIds = new Set<number>();
   readonly #recentWriteIds = new QueueSet<string>();
-  /** The updates whose locks this node has granted, by their claims. */
+  /**
+   * The updates whose locks this node has granted, by their claims. Their keys are watched for removals, so that the
+   * results are accepted despite their old stamps (`Replica.beginFill`).
+   */
   readonly #activeUpdates = new Map<string, RunningFill>();
   /** The members eligible to coordinate keys. Reset whenever the membership changes. */
   #candidates: Candidates | undefined;
@@ -277,6 +280,7 @@ export class Coordinator {
       this.#activeUpdates.set(idOf(peer, id), this.#host.replica.beginFill(space, key));
     // A node that is still syncing must not serve values to peers, because they may have been deleted.
     const current = replicator.isSyncing ? undefined : store.recordOf(space, key);
+    // Equal stamps mean the same value, except for a counter, whose copies can contain different increments.
     const peerHasValue = current?.stamp === knownStamp && !isCounter(current.tags);
     // Consider deletions but not evictions, because the requester may still hold a valid value that was evicted here.
     const deletionStamp = Math.max(space.tombstones.get(key)?.stamp ?? 0, space.cleared?.stamp ?? 0);

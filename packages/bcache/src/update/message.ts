@@ -27,7 +27,7 @@ interface KeyedMessage {
 export type UpdateMessage =
   | (KeyedMessage & {
       readonly type: typeof UpdateType.lock;
-      /** Stamp of the value that the sender holds; 0 for none. */
+      /** The stamp (cluster time of the write) of the value that the sender holds; 0 for none. */
       readonly known: number;
       /** How long the update may take before the lock passes to the next node. */
       readonly leaseMs: number;

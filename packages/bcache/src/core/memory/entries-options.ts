@@ -14,6 +14,7 @@ export interface EntriesOptions extends Limits {
    * millisecond old.
    */
   readonly now: (deadlineMs?: number) => number;
+  /** Returns the namespace that has this numeric ID. */
   readonly spaceOf: (id: number) => Space;
   /** Called when an entry's deadline has passed. Drops a counter's expired parts, and returns whether any remain. */
   readonly renew: (slot: number) => boolean;

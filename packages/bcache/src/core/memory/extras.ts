@@ -1,8 +1,8 @@
 // Stores the optional fields of entries in parallel arrays, like `slots.ts`. Every filled value has two of these
 // fields, and an object per entry would use more memory than the entry itself.
 //
-// Example: a fills k, and the filler takes 20 ms. That duration and the time at which the record was issued are stored
-// at the slot of k. As long as no value has tags, the array of tags is empty.
+// Example: `getOrSet` on node a loads (fills) k, which takes 20 ms. That duration and the time at which the record was
+// issued are stored at the slot of k. As long as no value has tags, the array of tags is empty.
 
 import { noTags } from '../record/change.js';
 import type { Extra, Put } from '../record/entry.js';
@@ -13,10 +13,11 @@ const noNumbers = new Float64Array(0);
 /** The `Extra` of entries by slot. An array is allocated when an entry first needs it. */
 export class Extras {
   readonly #slots: Slots;
-  /** The cluster time at which each record was issued (its dot), or 0 if that equals its stamp. */
+  /** The cluster time at which each record was issued (its dot), or 0 if that equals the time of its write (stamp). */
   #dots: Float64Array = noNumbers;
   #gracePeriodsMs: Float64Array = noNumbers;
   #fillDurationsMs: Float64Array = noNumbers;
+  /** For counters only: the cluster time at which this process began its part of the count (`counter.ts`). */
   #partStartStamps: Float64Array = noNumbers;
   #createdAtMs: Float64Array = noNumbers;
   /** The tags of each slot. A single tag is stored without an array. */

@@ -27,7 +27,7 @@ export class Slots {
   stamps: Float64Array = new Float64Array(0);
   /** The IDs of the writing node (20 bits) and the namespace (12 bits), packed as `origin << 12 | space`. */
   owners: Uint32Array = new Uint32Array(0);
-  /** Bytes of the encoded value and the key. */
+  /** Each entry's size as counted against `maxBytes`: its key, its tags and the estimated memory of its value. */
   sizes: Int32Array = new Int32Array(0);
   /** Hash of the key, computed by its index. */
   hashes: Int32Array = new Int32Array(0);

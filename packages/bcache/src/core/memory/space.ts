@@ -30,7 +30,7 @@ export class Space implements SpaceCounters {
   misses = 0;
   evictions = 0;
   expirations = 0;
-  /** Size of its keys, tags and encoded values. */
+  /** Size of its keys and tags, plus the estimated memory of its values. */
   bytes = 0;
   /** Whether the application is using this namespace. If not, it is freed once it is empty. */
   isOpen = false;
@@ -42,7 +42,7 @@ export class Space implements SpaceCounters {
   readonly index: KeyIndex;
   /** Tombstones by key, oldest first. */
   readonly tombstones: Map<string, Tombstone> = new Map();
-  /** The last `clear`. It is kept until the namespace is freed, because there is only one. */
+  /** The last `clear`. Unlike other tombstones, it is kept until the namespace is freed, which costs little memory. */
   cleared: Tombstone | undefined;
   /** The latest deletion from before the namespace was last freed. Older writes are rejected. */
   floor: Floor = { stamp: 0, rank: 0 };

@@ -2,6 +2,9 @@
 //
 // Example: a and b both add 1 to 5 at the same time. With one number, both would send 6, and an increment would be
 // lost. Here a sends its part, 1, and b sends its own. Both nodes add the parts to 5 and have 7.
+//
+// A stamp is a cluster time, which orders writes. A rank is a hash of the writing node, which breaks ties between equal
+// stamps (`version.ts`).
 
 import { BytesError } from '@dcache/base';
 

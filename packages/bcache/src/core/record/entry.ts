@@ -29,11 +29,12 @@ export interface Stored {
 
 /** Fields that only some entries have. */
 export interface Extra {
-  /** The cluster time at which the record was issued, or 0 if that equals its stamp. */
+  /** The cluster time at which the record was issued, or 0 if that equals the time of its write (`Version.stamp`). */
   readonly dot: number;
+  /** How long the value is kept after it expires, to be returned as a stale value. */
   readonly graceMs: number;
   readonly tags: readonly string[];
-  /** How long the filler took; 0 for a value stored with `set`. */
+  /** How long the `getOrSet` callback took to load the value; 0 for a value stored with `set`. */
   readonly fillMs: number;
 }
 

@@ -64,6 +64,7 @@ export const flag: Field<boolean> = {
   read: (reader) => reader.u8() === 1,
 };
 
+/** A cluster time (`cluster-time.ts`). */
 export const stamp: Field<number> = {
   write: (writer, value) => writer.varint(checkedStamp(value)),
   read: (reader) => checkedStamp(reader.varint()),
@@ -95,7 +96,7 @@ export const decimal: Field<number> = {
   },
 };
 
-/** `u8 0` for none, or `u8 1`, the origin and the change. */
+/** An optional record: `u8 0` for none, or `u8 1`, the origin (the node that wrote it) and the change. */
 export const record: Field<Change | undefined> = {
   write: (writer, change) => {
     writer.u8(change === undefined ? 0 : 1);

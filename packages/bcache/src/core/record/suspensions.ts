@@ -14,8 +14,8 @@ export class Suspensions {
   readonly #periods: { stamp: number; readonly offsetMs: number }[] = [];
 
   /**
-   * Adds a suspension. Records up to `stamp` predate it. `offsetMs` was cluster time minus monotonic time when it
-   * began.
+   * Adds a suspension. Records issued up to the cluster time `stamp` predate it. `offsetMs` was cluster time minus
+   * monotonic time when it began. Monotonic time includes suspensions, so each suspension lowers that offset.
    */
   add(stamp: number, offsetMs: number): void {
     this.#periods.push({ stamp, offsetMs });

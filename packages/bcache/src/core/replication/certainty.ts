@@ -5,7 +5,9 @@
 // positions. They show that a has seen all updates that b has seen, except for the last three. b finds these three in
 // its log, and none of them concerns k. So b knows of no version that a did not know, and keeps the result.
 //
-// A position counts the updates seen from one origin (one run of a node). A dot is an update's issue time.
+// A position counts the updates seen from one origin (one run of a node). A dot is an update's issue time. A voucher is
+// a function built from the sender's positions. Given a record's stamp (the time of its write), it returns the updates
+// that the sender had not seen, or undefined if they cannot be determined.
 
 import { freedNamespaceHash, keyHash, tagHash } from '../deletions/hashed-tombstones.js';
 import { Prefixes } from '../memory/prefixes.js';
@@ -79,7 +81,8 @@ class UnseenUpdates {
     if (this.unknownUpTo === Infinity) return;
     // Add this node's pending updates to the log first.
     flush(context);
-    // The log has neither the updates of departed origins, nor the records that arrived outside their sequence.
+    // The log has neither the updates of departed origins (`last`), nor the records that arrived outside their
+    // sequence (`ahead`).
     for (const [origin, { dot }] of context.positions.last())
       if (dot > (this.#readPositions.get(origin)?.dot ?? 0)) this.#markUnreadable(dot);
     for (const [origin, dot] of context.positions.ahead())

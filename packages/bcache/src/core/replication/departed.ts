@@ -47,6 +47,7 @@ function isGone({ own, peers, peerOrigins }: ReplicatorContext, position: Positi
  */
 function forwardOutOfSequence(context: ReplicatorContext, position: Position): void {
   const { origin, seen, latest, dot, early, hasOutOfSequence } = position;
+  // `early` holds the updates that arrived after a gap.
   if (early.size === 0 && !hasOutOfSequence) return;
   // A record's dot is its issue time, which is unique within an origin. Records up to `dot` arrived in sequence.
   const changesByDot = new Map<number, Change>();

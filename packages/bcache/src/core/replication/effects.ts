@@ -36,10 +36,10 @@ export interface ReplicatorStats {
   readonly invalidated: number;
   /** @deprecated Always 0, see `refused`. */
   readonly restamped: number;
-  /** Requests for missing updates. */
+  /** Requests that this node has sent for missing updates. */
   pulls: number;
-  /** Requests for a full state. */
+  /** Requests that this node has sent for a full state, which is a copy of all records of a peer. */
   states: number;
-  /** Messages that could not be read. */
+  /** Invalid messages received. */
   nonsense: number;
 }

@@ -29,12 +29,14 @@ export function beginHandover(context: ReplicatorContext): void {
  */
 export function isHandedOver(context: ReplicatorContext): boolean {
   if (context.store.entries.size === 0) return true;
-  // A stale node sends no updates until it has received a full state.
+  // A stale (long-disconnected) node sends no updates until it has received a full state, so no peer can catch up with
+  // it. A source is a peer that is ready and has data.
   const hasCaughtUp = (report: PeerReport | undefined): boolean =>
     !context.isStale && report?.isSource === true && coversPositions(report.entries, context.handover ?? []);
   const remainingPeerReports = context.peers
     .map((peer) => context.peerReports.get(peer))
     .filter((report) => report?.status?.isClosing !== true);
+  // A peer is partial if it has evicted values, in which case it does not have all the data.
   if (remainingPeerReports.some((report) => hasCaughtUp(report) && report?.status?.isPartial === false)) return true;
   return !context.isSearching && remainingPeerReports.every(hasCaughtUp);
 }

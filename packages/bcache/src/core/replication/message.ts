@@ -1,5 +1,6 @@
 // The messages between two replicators. Example: b asks a for the updates 6 to 8 with `pull`, and a replies with
-// `updates`, or with `tooOld` if it no longer has them.
+// `updates`, or with `tooOld` if it no longer has them. The `state…` messages transfer a full state, which is a copy of
+// all records of a node (`full-state.ts`).
 
 import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
 import { decodeFields, encodeFields, type Field, type Formats, flag, text, varint } from '../record/fields.js';

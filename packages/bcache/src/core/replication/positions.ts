@@ -80,7 +80,7 @@ export class Positions {
     return this.#table.size;
   }
 
-  /** Returns the final positions of departed origins. */
+  /** Returns the final positions of all departed origins. "Last" refers to each origin's last position. */
   last(): IterableIterator<[origin: string, last: FinalPosition]> {
     return this.#finalPositions.entries();
   }
@@ -169,7 +169,7 @@ export class Positions {
     return true;
   }
 
-  /** Advances an origin's position to the value from a full state. */
+  /** Advances an origin's position to the value from a full state (a copy of all records of a peer). */
   raise(origin: string, seen: number, dot: number): void {
     const position = this.get(origin);
     position.latest = Math.max(position.latest, seen);
@@ -180,7 +180,7 @@ export class Positions {
     this.#advanceThroughEarly(position);
   }
 
-  /** Like `raise`, for a departed origin. */
+  /** Like `raise`, for an origin that has departed: advances its final position. */
   raiseLast(origin: string, seen: number, dot: number): void {
     if (this.#table.has(origin)) this.raise(origin, seen, dot);
     else if (seen > this.seen(origin)) this.#storeFinalPosition(origin, { seen, dot });

@@ -17,13 +17,14 @@ export function advanceReadiness(context: ReplicatorContext): void {
   // A source is a peer that is both ready and has data.
   context.hasNoSource = !context.isSearching && peers.every((peer) => peerReports.get(peer)?.isSource === false);
   if (!context.hasNoSource) return;
+  // The request also tells all peers that this node's readiness is now `withoutSource`.
   if (!hadNoSource) requestAllPositions(context);
   // A waiting peer may know a node that this one has not met yet.
   if (peers.some((peer) => peerReports.get(peer)!.readiness === Readiness.waiting)) return;
   // Even a new node may have its own writes, or part of a departed node's state.
-  const writer = peers.find((peer) => peerReports.get(peer)!.hasData);
-  if (writer === undefined) becomeReady(context);
-  else requestState(context, writer);
+  const peerWithData = peers.find((peer) => peerReports.get(peer)!.hasData);
+  if (peerWithData === undefined) becomeReady(context);
+  else requestState(context, peerWithData);
 }
 
 /** Marks this node as having caught up with its peers. */

@@ -1,6 +1,9 @@
 // Peers compare how many updates they have seen from each node.
 //
 // Example: node a has seen 9 updates from c, but b has seen only 7. b can fetch 8 and 9 from a even if c has left.
+//
+// Each such count is a position (`positions.ts`), and belongs to an origin: one run of a node. Updates that are no
+// longer in any log can only be recovered from a full state, a copy of all records of a peer.
 
 import { clockErrorMs } from '../record/cluster-time.js';
 import { createVoucher } from './certainty.js';
@@ -26,6 +29,7 @@ export type PositionsMessage = Extract<Message, { readonly type: typeof MessageT
  */
 export function receivePositions(context: ReplicatorContext, from: string, message: PositionsMessage): void {
   const { entries, nowMs, echoMs, wantsReply } = message;
+  // Only a reply echoes the time of a request.
   const isReply = echoMs > 0;
   // A dot is an update's issue time, so a peer without any has neither written nor received anything.
   const isEmptyPeer = entries.every(({ dot }) => dot === 0);

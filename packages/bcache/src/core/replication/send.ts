@@ -1,5 +1,8 @@
 // The messages that a node initiates: its updates, its positions, and requests for missing data. Example: once a
 // second, a tells b how many updates it has seen from each node, and b replies with its own counts.
+//
+// These counts are the positions, one for each origin (one run of a node). A stamp is a cluster time, and a dot is the
+// stamp at which a record was issued. A full state is a copy of all records of a peer.
 
 import { type Change, unwrapForwarded, wrapForwarded } from '../record/change.js';
 import type { ReplicatorContext } from './context.js';
@@ -48,8 +51,9 @@ export function requestAllPositions(context: ReplicatorContext): void {
 const rowsPerSafeUpdate = 16;
 
 /**
- * Assures peers that a filler's result is current, by sending the positions that this node has checked it against
- * (`certainty.ts`). Call it before publishing the result, with `context.updates` from when the filler started.
+ * Assures peers that the result of a filler (a `getOrSet` callback) is current, by sending the positions that this node
+ * has checked it against (`certainty.ts`). Call it before publishing the result. `updatesBefore` is the value of the
+ * counter `context.updates` when the filler started.
  *
  * Peers need this only if so many updates happened during the fill that their tombstone tables may have overflowed.
  * Otherwise, nothing is sent.
@@ -83,7 +87,8 @@ export function sendPositions(
   // The first entry is this node's, because `Positions` keeps the order of insertion.
   for (const { origin, seen, dot } of positions.all())
     entries.push({ origin, seen, dot, reach: log.reach(origin, seen) });
-  // Before the first update, the dot shows that this node has issued stamps.
+  // Before its first update, this node reports its latest stamp instead, so that peers do not treat it as empty if it
+  // has already issued or seen stamps.
   const dot = context.own.seen === 0 ? time.last : context.own.dot;
   // Report `waiting` to a peer whose keys may be needed, so that it does not close before the top-up.
   const readiness = mayNeedKeysFrom(context, to) ? Readiness.waiting : context.readiness;
@@ -167,9 +172,9 @@ const postponeMs = 5_000;
 const postponeCooldownMs = 60_000;
 
 /**
- * Postpones a state request to a smaller peer if possible, and returns whether it did. Its state is a last resort,
- * because adopting it removes the values that the peer has evicted. A new postponement asks all peers for their
- * positions.
+ * Postpones a state request to a peer that has evicted keys and holds fewer than this node, and returns whether it did.
+ * Such a state is a last resort, because adopting it removes the values that the peer has evicted. A new postponement
+ * asks all peers for their positions.
  */
 function tryPostpone(context: ReplicatorContext, peer: string): boolean {
   const status = context.peerReports.get(peer)?.status;

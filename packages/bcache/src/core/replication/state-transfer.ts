@@ -1,6 +1,10 @@
 // The format of a full state, and its sender and receiver. Transfers are flow-controlled: the sender starts with eight
 // chunks, and the receiver requests one more for each chunk that it merges. A slow receiver therefore cannot exhaust
 // the sender's memory.
+//
+// A full state is a copy of all records of a node, preceded by its hashed tombstones: the versions of keys that it no
+// longer holds. Positions say how many updates a node has seen from each origin (one run of a node). A stamp is the
+// time of a write, and a dot is the time at which its record was issued.
 
 import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
 import type { HashedTombstone } from '../deletions/hashed-tombstones.js';
@@ -158,7 +162,8 @@ export class StateReceiver {
     this.positions = positions;
     this.surplus = (statusOf(positions)?.keys ?? 0) - entries.size;
     this.voucher = voucher;
-    // Make the voucher read the log now, while the sender is only a few updates behind.
+    // Call the voucher only for its side effect: it reads the update log now, while the sender is only a few updates
+    // behind. The argument is the highest possible stamp, because a voucher skips the read for a stamp that is too old.
     if (deletions.hashedTombstones.forgotten > 0) voucher?.(latestStamp);
     if (this.isTopUp) return;
     this.#store = store;

@@ -2,6 +2,9 @@
 //
 // Example: during a partition, node a counts to 3 and node b to 4. When they reconnect, each merges the other's part,
 // stores 7 as the key's value, and keeps the parts alongside it.
+//
+// A stamp is the cluster time of a write, and a rank is a hash of the writing node, which breaks ties (`version.ts`). A
+// slot is the index of an entry, or -1 for none.
 
 import type { Deletions } from '../deletions/deletions.js';
 import { keyHash } from '../deletions/hashed-tombstones.js';

@@ -129,7 +129,10 @@ export class Spaces {
     this.#freeIds.length = 0;
   }
 
-  /** Updates each namespace's floor after hashed tombstones have arrived from a peer. */
+  /**
+   * Updates each namespace's floor, the version below which writes are rejected, after hashed tombstones have arrived
+   * from a peer.
+   */
   raiseFloors(): void {
     for (const space of this.all())
       space.floor = higherFloor(space.floor, this.#hashedTombstones.versionOf(freedNamespaceHash(space.name)));
