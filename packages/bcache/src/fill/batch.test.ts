@@ -76,7 +76,7 @@ test('all callers that wait for keys of a batch get the error of its filler; an 
   };
   const waiting = [cache.getOrSetMany(['a', 'b'], failing), cache.getOrSet('b', () => 'not now')];
   for (const one of waiting) await assert.rejects(one, /no database/);
-  for (const wrong of [undefined, { a: 1 }, 'ab', ['a'], [['a', 1], null]])
+  for (const wrong of [undefined, { a: 1 }, 'ab', ['a'], [['a', 1], null], [undefined]])
     await assert.rejects(
       cache.getOrSetMany(['a'], () => wrong as never),
       /must return a Map or \[key, value\]/,

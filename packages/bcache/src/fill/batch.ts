@@ -101,11 +101,14 @@ export class Batch<V> {
 function toValueMap<V>(fillerResult: Iterable<readonly [string, V]>): ReadonlyMap<string, V> {
   if (fillerResult instanceof Map) return fillerResult as Map<string, V>;
   const isIterable = typeof fillerResult === 'object' && typeof fillerResult?.[Symbol.iterator] === 'function';
-  const pairs: unknown[] = isIterable ? Array.from(fillerResult as Iterable<unknown>) : [];
-  const invalid = isIterable ? pairs.find((pair) => !Array.isArray(pair) || typeof pair[0] !== 'string') : fillerResult;
-  if (!isIterable || invalid !== undefined)
-    throw new ArgumentError(`the getOrSetMany filler must return a Map or [key, value] pairs, got ${kindOf(invalid)}`);
-  return new Map(pairs as [string, V][]);
+  if (!isIterable) throw invalidResultError(fillerResult);
+  const pairs = Array.from(fillerResult);
+  for (const pair of pairs) if (!Array.isArray(pair) || typeof pair[0] !== 'string') throw invalidResultError(pair);
+  return new Map(pairs);
+}
+
+function invalidResultError(invalid: unknown): ArgumentError {
+  return new ArgumentError(`the getOrSetMany filler must return a Map or [key, value] pairs, got ${kindOf(invalid)}`);
 }
 
 /** Returns a signal that aborts once all of `signals` have aborted, with the last one's reason. */
