@@ -22,7 +22,7 @@ export class SnapshotFileReader {
 
   /** Creates a reader for a store limited to `storeBytes`, with a margin for the file's framing. */
   static forStore(storeBytes: number, onWarning: (message: string) => void): SnapshotFileReader {
-    return new SnapshotFileReader(storeBytes * framingFactor + framingBytes, onWarning);
+    return new SnapshotFileReader(Math.floor(storeBytes * framingFactor) + framingBytes, onWarning);
   }
 
   /**

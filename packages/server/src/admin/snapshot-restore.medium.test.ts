@@ -111,6 +111,11 @@ test('a key above the limit, which version 0.2.0 could write, is reported and le
   assert.match(warnings.join('\n'), /^the snapshot is damaged: .* exceeds the limit/);
 });
 
+test('the error for an oversized file gives the limit in whole bytes', () => {
+  const reader = SnapshotFileReader.forStore(1, assert.fail);
+  assert.throws(() => reader.write(new Uint8Array(2 * mebibyte)), { code: 'too-large', message: /than 1048577 bytes/ });
+});
+
 test('an incomplete, changed or invalid file is refused, and no part of it is used', () => {
   const bytes = file({ a: { value: new Uint8Array(5_000).fill(1) }, b: { value: utf8('2') } });
   for (let length = 0; length < bytes.length; length += 97)
