@@ -29,7 +29,7 @@ export function enforceLimits(command: RespCommand, args: Arguments, limits: Lim
   for (const arg of args) checkSize(noBytes, arg, limits);
   const endBytes = writeEndOffset(name, args);
   // Beyond the engine's own maximum offset, let the engine report its error.
-  if (endBytes > maxValueBytes && endBytes < engineMaxValueBytes) throw new RespError(tooLong);
+  if (endBytes > maxValueBytes && endBytes <= engineMaxValueBytes) throw new RespError(tooLong);
   if (name !== 'append') return args;
   return [utf8('EVAL'), utf8(appendScript), utf8('1'), args[1]!, args[2]!, utf8(`${maxValueBytes}`)];
 }
