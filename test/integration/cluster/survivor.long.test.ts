@@ -81,7 +81,7 @@ test('in memory, all data of the last of three nodes can be saved and restored i
     const file = join(folder, 'memory');
     const refused = await cli(survivor, 'snapshot-save', file);
     assert.equal(refused.code, 5, 'without a majority nothing proves what was acknowledged last');
-    assert.match(refused.stderr, /without a quorum, use consistency local/);
+    assert.match(refused.stderr, /without a quorum, set the consistency level to local/);
     const saved = await cli(survivor, '--json', 'snapshot-save', '--consistency', 'local', file);
     assert.equal(saved.code, 0, saved.stderr);
     const { id, cluster: of, entries, appliedIndex, appliedTerm, stampMs, level } = JSON.parse(saved.stdout);

@@ -16,7 +16,7 @@ import { SnapshotRestore } from './snapshot-restore.js';
 /** Rethrows an error, adding advice on saving a snapshot without a majority if there is no leader. */
 function rethrowWithQuorumAdvice(error: unknown): never {
   if (!(error instanceof DcacheError && error.code === 'no-leader')) throw error;
-  const advice = "to save this node's possibly stale data without a quorum, use consistency local";
+  const advice = "to save this node's possibly stale data without a quorum, set the consistency level to local";
   throw new DcacheError('no-leader', `${error.message}; ${advice}`, { cause: error });
 }
 

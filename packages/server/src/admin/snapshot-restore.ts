@@ -153,6 +153,8 @@ export class SnapshotRestore {
     let evictionsBeforeAttempt = 0;
     for (let attempt = 1; attempt <= maxCollectionAttempts; attempt++) {
       const outcome = await restoreCollection(source, maxValueBytes, (command) => this.#writeInSession(command));
+      // `disturbed` means that the temporary key was changed or evicted, or that a client has created the target key.
+      // Only the first case is retried.
       if (outcome !== 'disturbed') return outcome === 'restored';
       const store = await waitForStore();
       if (store.has(source.key)) return false;

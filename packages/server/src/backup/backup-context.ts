@@ -8,7 +8,7 @@ import type { Tasks } from './tasks.js';
 import type { Timing } from './timing.js';
 import type { BufferingMachine } from './upload/buffering-machine.js';
 import type { Chain } from './upload/chain.js';
-import type { Changes } from './upload/changes.js';
+import type { ChangeSignal } from './upload/changes.js';
 import type { KeyChange } from './upload/key-change.js';
 import type { Uploader, UploadingNode } from './upload/uploader.js';
 
@@ -29,5 +29,5 @@ export interface BackupContext extends BaseContext {
   readonly keyChange: KeyChange;
   readonly tasks: Tasks;
   /** Lets a component wait until another component changes its state. */
-  readonly changes: Changes;
+  readonly changes: ChangeSignal;
 }

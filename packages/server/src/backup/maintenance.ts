@@ -30,6 +30,7 @@ export class Maintenance {
   #lastSweepAtMs = Number.NEGATIVE_INFINITY;
   /** The test objects that the last sweep found. The next sweep deletes those that still exist. */
   #testObjects: ReadonlySet<string> = new Set();
+  /** The IDs of the snapshots that pruning has found to be damaged, so that later runs do not read them again. */
   readonly #damagedObjects = new Set<string>();
 
   constructor(context: Context) {

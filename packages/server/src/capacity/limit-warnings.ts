@@ -12,7 +12,9 @@ type Options = Pick<ResolvedOptions, 'id' | 'asked'> &
 export class LimitWarnings {
   readonly #options: Options;
   readonly #logger: Logger;
+  /** The stored limits that differed from the flags at the last `checkFlags`, formatted for the warning. */
   #loggedLimits = '';
+  /** The memory limit that `checkHost` last checked. */
   #checkedBytes = 0;
 
   constructor(options: Options, logger: Logger) {
@@ -39,7 +41,10 @@ export class LimitWarnings {
     );
   }
 
-  /** Warns if the limits from the log or a snapshot differ from this node's flags, once per set of limits. */
+  /**
+   * Warns if the limits from the log or a snapshot differ from this node's flags, once per set of limits. Only flags
+   * that were set explicitly (`asked`) are compared.
+   */
   checkFlags({ maxBytes, eviction }: Bounds): void {
     const { id, asked, applyMaxBytes } = this.#options;
     if (this.#options.followsOptions) return;

@@ -39,8 +39,10 @@ export interface WriteSettings {
 }
 
 /**
- * The entry point for client requests, for every protocol and storage backend. It rejects invalid writes, and all
- * requests during startup and shutdown. It also counts pending requests, so that they can finish before the node stops.
+ * The entry point for client requests, for every protocol and storage backend. It applies the default TTL, rejects
+ * invalid writes, and rejects all requests during startup and shutdown. While the node's data may be stale, it can hold
+ * requests or reject them (`hold` and `suspend`). It also counts pending requests, so that they can finish before the
+ * node stops.
  */
 export class RequestGate implements CommandHandler {
   /** Called when the gate closes, to stop the reads that bypass it. */
@@ -130,7 +132,7 @@ export class RequestGate implements CommandHandler {
     if (this.#state === 'open')
       throw new DcacheError(
         'not-ready',
-        this.#suspendReason ?? 'this node is checking whether it was replaced; try again in a moment',
+        this.#suspendReason ?? 'this node is checking whether another cluster has taken over; try again in a moment',
       );
     throw new DcacheError('no-leader', 'this node is starting; try again in a moment');
   }

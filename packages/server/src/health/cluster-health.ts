@@ -52,12 +52,15 @@ interface ReceivedReport {
  * reports (docs/design/membership.md#fault-tolerance).
  */
 export class ClusterHealth {
+  /** Detects whether this node itself is stuck. */
   readonly node: NodeHealth;
   readonly #options: ClusterHealthOptions;
   readonly #receivedReports = new Map<number, ReceivedReport>();
   /** The last report sent to each member during this interval. */
   readonly #sentReports = new Map<number, Uint8Array>();
+  /** Detects members whose log has stopped growing. */
   readonly #stalls = new StallWatch(maxMissedIntervals);
+  /** Detects a leader whose commit index is not keeping up with its log. */
   readonly #commits = new LagWatch(maxMissedIntervals);
   /** The members with a large message transfer, in either direction, that has advanced during this interval. */
   readonly #transferringIds = new Set<number>();
@@ -79,7 +82,10 @@ export class ClusterHealth {
     this.#stopTimer = undefined;
   }
 
-  /** The cluster's health. The leader computes it, and a follower takes it from the leader's last report. */
+  /**
+   * The cluster's health. The leader computes it, and a follower takes it from the leader's last report. Computing it
+   * may dial members that are not connected.
+   */
   get assessment(): Assessment {
     const { log } = this.#options;
     if (log.isLeader || this.#predatesReports(log.leader())) return this.#assess(log.status());

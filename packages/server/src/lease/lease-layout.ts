@@ -18,7 +18,9 @@ const groupCount = 16_384;
 
 /** Indexes of the counters of unapplied entries. They follow the counters for the key groups. */
 export const CounterIndex: { readonly blocking: number; readonly all: number } = {
-  /** Counts entries that can change any key, plus one while there is no lease. */
+  /**
+   * Counts the reasons why no key may be read: each entry that can change any key, a closed lease, and a suspension.
+   */
   blocking: groupCount,
   /** Counts all unapplied entries. */
   all: groupCount + 1,

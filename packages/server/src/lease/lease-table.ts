@@ -19,7 +19,9 @@ export class LeaseTable implements LeaseReader {
   readonly #counts = countsIn(this.memory);
   #state: 'open' | 'closed' | 'ended' = 'closed';
   #isSuspended = false;
+  /** The end of the lease that Raft has granted. */
   #grantedUntil: LeaseMoment = { monotonicMs: 0, wallMs: 0 };
+  /** The cap from `capExpiry`. The lease ends at the earlier of this time and `#grantedUntil`. */
   #limit: LeaseMoment = { monotonicMs: Number.POSITIVE_INFINITY, wallMs: Number.POSITIVE_INFINITY };
 
   constructor() {

@@ -46,7 +46,8 @@ const nameFormat = 1;
 
 /**
  * This node's log storage, which determines its Raft ID. An in-memory log gets a new ID on every start, because a node
- * that has forgotten its vote must never rejoin under the old ID. A durable log stores the ID in its directory.
+ * that has forgotten its vote must never rejoin under the old ID. A durable log stores the ID in its directory. It also
+ * stores the cluster ID there, and tracks the free space on its volume.
  */
 export class LocalLog implements RespDisk {
   readonly storage: LogStorage;
@@ -172,6 +173,8 @@ async function claimForName(fileSystem: FileSystem, dataDir: string, name: strin
   const bytes = await readSmallFile(fileSystem, dataDir, nameFile);
   if (bytes === undefined || bytes.every((byte) => byte === 0)) {
     if (bytes !== undefined) logger.warn({ path }, `${path} is empty; rewriting it for node ${name}`);
+    // The presence of `placeholders` marks a directory created after version 0.7.0. Its settings have their `${…}`
+    // placeholders expanded, whereas an older directory may depend on the literal text (`settings/placeholders.ts`).
     const content = JSON.stringify({ format: nameFormat, name, placeholders: 'compose' });
     await replaceFile(fileSystem, dataDir, nameFile, utf8(`${content}\n`));
     return;

@@ -38,7 +38,7 @@ export const logRepeatIntervalMs = 300_000;
 
 /**
  * Watches the gossip pool for clusters. It builds the view for `decideAction`, performs the actions that need no
- * backup, and reports misconfiguration (docs/design/membership.md#bootstrap).
+ * backup, resolves name conflicts, and reports misconfiguration (docs/design/membership.md#bootstrap).
  *
  * Nodes of another cluster are never added, and a pool with two clusters is logged repeatedly. A node that is its
  * cluster's only member in another cluster's pool stops, but only if it is clearly misplaced and no data is lost.
@@ -212,6 +212,7 @@ export class ClusterWatch {
       this.#logYounger(foreignCluster);
       return;
     }
+    // A lone node keeps its cluster if it is standalone, or if stopping would lose the writes of its clients.
     const staysInCluster =
       ownCluster !== undefined &&
       !this.#hasSeenOwnCluster &&
@@ -259,7 +260,8 @@ export class ClusterWatch {
   }
 
   /**
-   * Logs a rival cluster. Only the leader does so, because only it polls the backup often enough to spot a successor.
+   * Logs the rival cluster `seen`, once it has been in the pool for `rivalGraceMs`. Only the leader does so, because
+   * only it polls the backup often enough to tell a rival from a successor.
    */
   #reportRival(seen: string, { isLeader }: BackupView): void {
     const { log, clock, logger } = this.#options;

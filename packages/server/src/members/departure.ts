@@ -43,6 +43,8 @@ export type DepartureResult = 'left' | 'last' | 'unheard';
  * because that would leave a third node without a quorum.
  *
  * The request is an empty frame, so a node can remove only itself. The response is one byte, with 1 for success.
+ *
+ * This class also transfers leadership for a node that remains a member (`transferLeadership` and `transferTo`).
  */
 export class Departure {
   readonly #log: ReplicatedLog;

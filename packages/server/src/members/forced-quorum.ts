@@ -12,9 +12,11 @@ export interface ForcedQuorumOptions {
   readonly clock: Clock;
 }
 
-/** How long the members have to respond, how long they then have to elect a leader, and the polling interval. */
+/** How long the members have to respond before they count as lost. */
 const surveyDurationMs = 3_000;
+/** How long the survivors then have to elect a leader. */
 const electionTimeoutMs = 15_000;
+/** The interval between survey requests in both phases. */
 const pollIntervalMs = 250;
 
 /**

@@ -12,7 +12,10 @@ export interface VoterView {
   readonly ensureConnected: (member: GossipMember) => boolean;
 }
 
-/** Whether the leader still needs to demote a dead voter to reach the fault tolerance that the running nodes allow. */
+/**
+ * Whether the leader still needs to demote a dead voter to reach the fault tolerance that the running nodes allow.
+ * Dials any live voter that is not connected.
+ */
 export function hasDeadVoter(view: VoterView): boolean {
   const { selfId, leader, confState, gossip } = view;
   const memberOf = (id: number): GossipMember | undefined => gossip.find(({ raftId }) => raftId === id);
@@ -23,7 +26,8 @@ export function hasDeadVoter(view: VoterView): boolean {
 
 /**
  * Whether this node must delay its shutdown, because another voter is down or stopping and the rest would not be a
- * majority. If several voters are stopping, lower IDs go first. If all are stopping, none waits.
+ * majority. If several voters are stopping, lower IDs go first. If all are stopping, none waits. Dials any live voter
+ * that is not connected.
  */
 export function isVoteNeeded(view: VoterView): boolean {
   const { selfId, confState, gossip } = view;
@@ -33,6 +37,7 @@ export function isVoteNeeded(view: VoterView): boolean {
   const running = runningVoters(view);
   if (!voters.includes(selfId) || 2 * running.length <= voters.length || running.every(isStopping)) return false;
   const remainingCount = running.filter((id) => id > selfId || !isStopping(id)).length;
+  // Wait only if another voter is missing too, and the voters that remain would not be a majority.
   return remainingCount + 1 < voters.length && 2 * remainingCount <= voters.length;
 }
 

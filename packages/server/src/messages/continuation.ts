@@ -35,8 +35,9 @@ export function continuationOf({
   const hasPreviousLeader = reports.some(
     ({ backlogState, slice }) => backlogState === BacklogState.sequencer && endOf(slice).term === term - 1,
   );
-  // A sole voter delivers batches without waiting for a second copy. If it has restarted, a learner's report therefore
-  // proves nothing.
+  // In a two-member cluster, the only voter needs no second report if its own backlog is complete. A learner's report
+  // is no substitute after the voter has restarted, because a sole voter delivers batches without waiting for a second
+  // copy.
   const isSurvivor = members === 2 && isOnlyVoter && completeReports[0] === reports[0];
   const requiredReports = isSurvivor ? 1 : Math.max(2, members - 1);
   if (!hasPreviousLeader && completeReports.length < requiredReports) return undefined;

@@ -5,7 +5,7 @@ import type { Batch, Position, Slice } from './backlog.js';
  * The frames of the message stream. Numbers are varints unless their size is given.
  *
  *   frame     type:u8 | term | the fields of its type
- *   request   position | origin:u64 | request | body:bytes
+ *   request   position | origin:u64 | requestNumber | body:bytes
  *   append    token | unused:u8 | lastNumber | floor | slice
  *   ack       token | isRejected:u8 | position
  *   collect   position
@@ -13,7 +13,7 @@ import type { Batch, Position, Slice } from './backlog.js';
  *
  *   position  term | number | coveredIndex
  *   slice     after:position | start:position | count | count x batch
- *   batch     position | origin:u64 | request | counts:bytes | body:bytes
+ *   batch     position | origin:u64 | requestNumber | counts:bytes | body:bytes
  */
 
 // Append only: these numbers are the protocol.

@@ -46,6 +46,7 @@ export interface NodeOwner {
  * reverse order.
  */
 export class ServerNode {
+  /** This node as a cluster member: its identity, its replica and its backup. */
   readonly member: ClusterNode;
   readonly diagnostics: NodeDiagnostics;
   readonly apiServer: ApiServer;

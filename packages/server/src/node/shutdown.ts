@@ -37,7 +37,8 @@ export async function depart(
   const { name, log, serf } = localNode;
   const hasCluster = log?.cluster !== undefined;
   if (group.status() === undefined || backup?.failover.isStandby) {
-    // A node without a Raft status was still waiting for the `--bootstrap-expect` nodes.
+    // There is no cluster to leave: the node is a standby, or has not started Raft because it was still waiting for the
+    // `--bootstrap-expect` nodes.
     logger.info({ id: name }, noClusterMessage);
     await Promise.all([runStep('leave', () => serf.leave(), logger), backup?.finish()]);
   } else if (log?.isDurable && !leavesPermanently) {

@@ -226,6 +226,7 @@ export class Peers implements Transport, FrameSender {
           return;
         }
         onAccepted();
+        // A hello with `busyProtocol` opens a busy link, which needs the nonces of a Serf key handshake.
         if (hello.protocolMin !== busyProtocol)
           this.#addLink(hello.from, peerSocket, { ...hello, isProven, isRelayed });
         else if (nonces && !this.#stopping.signal.aborted)

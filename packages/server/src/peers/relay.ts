@@ -44,7 +44,8 @@ interface QueuedFrame {
 
 /**
  * Broadcasts messages to all other nodes, bypassing the log. Messages are delivered in order and at most once. Those
- * from one event loop turn share a frame, and those for a disconnected node are queued briefly.
+ * from one event loop turn share a frame, and those for a disconnected node are queued briefly. The relay also sends
+ * queries to one node or to all nodes, collects their responses, and answers the queries of other nodes.
  */
 export class Relay {
   readonly #peers: RelayPeers;

@@ -51,7 +51,10 @@ const watchedKinds: Readonly<Record<ChangeKind, WatchedKind>> = {
 /** The subset of `WatchService` that the protocol servers use. */
 export type WatchSource = Pick<WatchService, 'open' | 'leave'>;
 
-/** Manages client watches for all protocols. */
+/**
+ * Manages client watches for all protocols. It limits their memory per client, makes them report their position
+ * periodically, and ends them if this node loses its leader or stops.
+ */
 export class WatchService {
   readonly #replica: WatchedReplica;
   readonly #openWatches = new Set<OpenWatch>();
@@ -138,8 +141,11 @@ export class OpenWatch {
   readonly #onClose: () => void;
   #error: DcacheError | undefined;
   #isClosed = false;
+  /** Whether `run` must send an update, even if it contains only the position. */
   #isUpdateDue = true;
+  /** Ends the wait of `run` for the next `wake`. */
   #resumeRun: (() => void) | undefined;
+  /** Ends the wait of `run` for a slow client to accept an update. */
   #stopWaitingForSend: (() => void) | undefined;
 
   constructor(cluster: string, open: (onReady: () => void) => Watch, onClose: () => void) {

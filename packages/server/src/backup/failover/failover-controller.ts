@@ -31,7 +31,7 @@ import { ForeignBackupError } from '../upload/uploader.js';
 import type { Handover } from './handover.js';
 import { LivenessProbe } from './liveness-probe.js';
 import type { LocationCheck } from './location-check.js';
-import { stopCluster } from './retirement.js';
+import { retireNode } from './retirement.js';
 
 /** Delay before trying a writer's alternative addresses, because its advertised address is usually the right one. */
 const alternateAddressDelayMs = 1_500;
@@ -127,7 +127,10 @@ export class FailoverController {
     };
   }
 
-  /** Starts polling the backup's chain of records. Call this after the chain has been read once. */
+  /**
+   * Starts polling the backup's chain of records, as the task named `handover`. Call this after the chain has been read
+   * once.
+   */
   open(): void {
     const { localNode, node, chain, hosts, tasks } = this.#context;
     if (chain.head && chain.head.cluster === node.cluster()) hosts.isNetworkProven ||= hasNetwork(chain.head);
@@ -184,7 +187,10 @@ export class FailoverController {
     this.#onLeaderChange();
   }
 
-  /** Call this on every membership change, because a short-lived process can join and leave between two polls. */
+  /**
+   * Checks whether the members prove that instances can reach each other, and whether they share the backup location.
+   * Call this on every membership change, because a short-lived process can join and leave between two polls.
+   */
   checkMembers(): void {
     this.#context.hosts.checkNetwork();
     this.#context.tasks.wake('location');
@@ -376,7 +382,8 @@ export class FailoverController {
   /** Stops this node's Raft group permanently and enters standby. */
   #retire(cause: RetirementCause): void {
     const { tasks, logger } = this.#context;
-    const isSaved = stopCluster(this.#context, this.#handover, cause, this.#isNewProcess).catch((err: unknown) => {
+    const hasServedClients = !this.#isNewProcess;
+    const isSaved = retireNode(this.#context, this.#handover, cause, hasServedClients).catch((err: unknown) => {
       logger.error({ err }, 'the log of the replaced cluster did not shut down cleanly');
       return false;
     });
@@ -409,6 +416,8 @@ export class FailoverController {
     }
     await this.#probe.end();
     if (this.#isStopping) return;
+    // If the writer may be alive and this node has no reason to claim the backup, the replacement starts like a node
+    // with an empty directory. Otherwise, it starts as a standby.
     const startsEmpty = action.kind === 'probe' && !verdict;
     this.#restart(startsEmpty ? { name: 'reading' } : { name: 'standby', verdict }, { isSaved });
   }

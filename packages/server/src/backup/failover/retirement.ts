@@ -11,42 +11,47 @@ type Context = Pick<
 >;
 
 /**
- * Stops Raft permanently, and returns whether the backup has all of this node's writes. The process keeps running with
- * its ports open. If it exited, its supervisor would restart it, and it would request a handover as a new instance.
+ * Stops this node's Raft group permanently, and returns whether the backup has all of this node's writes.
+ * `hasServedClients` is false if the process has served no client since it started. It affects only the logged warning.
+ *
+ * The process keeps running with its ports open. If it exited, its supervisor would restart it, and it would request a
+ * handover as a new instance.
  */
-export async function stopCluster(
+export async function retireNode(
   context: Context,
   handover: Handover,
   cause: RetirementCause,
-  isNewProcess: boolean,
+  hasServedClients: boolean,
 ): Promise<boolean> {
   const { group, localNode } = context;
   group.requests.close(cause === 'failed-over' ? reasons.failingOver : reasons.replaced);
   group.stopTasks();
   if (cause === 'failed-over') return stopForFailover(context);
-  if (cause !== 'unreachable') return stopReplaced(context, handover, isNewProcess);
-  // Nothing more is uploaded, so the backup is known to be complete only if this node's log has no history.
+  if (cause === 'replaced' || cause === 'overtaken') return stopReplaced(context, handover, hasServedClients);
+  // The remaining cause is `unreachable`: no leader has admitted this process. Nothing more is uploaded, so the backup
+  // is known to be complete only if this node's log has no history.
   const isEmpty = !localNode.openLog.hasHistory;
   await group.stop();
   return isEmpty;
 }
 
 /** Stops Raft after another cluster has taken over, and reports lost writes. Returns true if there are none. */
-async function stopReplaced(context: Context, handover: Handover, isNewProcess: boolean): Promise<boolean> {
+async function stopReplaced(context: Context, handover: Handover, hasServedClients: boolean): Promise<boolean> {
   const { group, chain, node, hooks, logger } = context;
   // Append a seal, the log entry that stops all writes. It makes followers poll the object store, and also stops a
   // later leader that cannot reach the store.
   if (group.log.isLeader) await handover.seal().catch(() => {});
   const isSaved = hasSavedAll(context, handover.isSealed);
   const { message } = chain.newerFormat ?? new ForeignBackupError(chain.archive.url, chain.head!, node.cluster()!);
-  // A record lists the final revisions of only the most recent previous writers.
-  const isLossCertain = !isNewProcess || chain.head?.predecessors.includes(node.cluster()!);
+  // A backup record lists the final revisions of only the most recent previous writers. If a process starts with the
+  // data of a cluster that is no longer listed, it cannot tell what was saved, so it warns only of a possible loss.
+  const isLossCertain = hasServedClients || chain.head?.predecessors.includes(node.cluster()!);
   const lossNotice = isSaved
     ? ''
     : `; the last writes of this cluster ${isLossCertain ? 'are not' : 'may not be'} in the backup`;
-  const nextStep = isNewProcess
-    ? 'This node is ignoring the outdated data in its directory'
-    : 'This node is entering standby, and will reject all requests until it can join or replace the other cluster';
+  const nextStep = hasServedClients
+    ? 'This node is entering standby, and will reject all requests until it can join or replace the other cluster'
+    : 'This node is ignoring the outdated data in its directory';
   logger.warn({}, `${message}${lossNotice}. ${nextStep}`);
   hooks.onHandedOver?.();
   if (!isSaved) hooks.onWritesLost?.();
@@ -82,7 +87,8 @@ function hasSavedAll({ group, machine, chain, uploader, node }: Context, isSeale
   if (!chain.head) return false;
   const { cluster, predecessors, revisions, sequence } = chain.head;
   const { appliedIndex, lastIndex } = group.log.status();
-  // The backup was emptied, and the other cluster started without any data.
+  // A successor's records would have higher sequence numbers than this cluster's last record. If they do not, the other
+  // cluster started in an emptied location, so the backup has none of this cluster's writes.
   if (cluster !== node.cluster() && sequence <= (uploader.head?.sequence ?? 0)) return false;
   // `revisions[i]` is the final revision of `predecessors[i]`. If this cluster is not listed, use its last record.
   const savedRevision = revisions?.[predecessors.indexOf(node.cluster()!)] ?? uploader.head?.position.revision ?? 0;

@@ -10,8 +10,8 @@ type Context = Omit<BackupContext, 'settings' | 'hooks' | 'machine'>;
 const maxConfirmingMs = 20_000;
 
 /**
- * Transfers leadership away from a node that has lost access to the object store while others have not. Members
- * announce these states through gossip:
+ * Tells the followers the state of the leader's writer lease, and transfers leadership away from a node that has lost
+ * access to the object store while others have not. Members announce these states through gossip:
  *
  * - `failing`: the leader cannot use the object store.
  * - `confirming`: the leader's lease has just expired, so requests wait on all members.

@@ -44,8 +44,11 @@ export async function startFromBackup(context: Context, cluster: string, verdict
   const { url } = archive;
   let replay = createReplay(context);
   const overtakenError = (): Error => new BackupError('foreign', `another instance has written to the backup ${url}`);
+  // Whether this node has requested a handover from the previous writer.
   let hasWaitedForWriter = false;
   let hasWarnedAboutVolume = false;
+  // Whether the latest attempt to claim the backup has reset log time, because the backup is too far ahead of this
+  // node's clock. See `setTimeBack`.
   let setsTimeBack = false;
   const options: ClaimOptions = {
     cluster,

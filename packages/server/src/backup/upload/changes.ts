@@ -1,7 +1,7 @@
 import type { Clock } from '@dcache/base';
 
 /** A condition variable: the components of a backup wait here for each other, instead of polling. */
-export class Changes {
+export class ChangeSignal {
   readonly #clock: Pick<Clock, 'after'>;
   readonly #listeners = new Set<() => void>();
 

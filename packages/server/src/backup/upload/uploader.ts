@@ -52,6 +52,9 @@ export class ForeignBackupError extends BackupError {
  * those entries uploads a snapshot instead.
  *
  * Appending does not verify that earlier objects still exist. The audit does that, and sets `Chain.missingObject`.
+ *
+ * The backup is a chain of records, whose newest is the head. A checkpoint is a record with a snapshot of the whole
+ * state. A released record lets another cluster take over.
  */
 export class Uploader {
   /** The last record that this node has written, or has accepted as belonging to its own cluster. */
