@@ -11,6 +11,7 @@ export function lastSaveOf({ clock, startedAtMs }: RespServer, savedAtMs: number
   return Math.floor((savedAtMs ?? clock.wallMs() - clock.monotonicMs() + startedAtMs) / 1_000);
 }
 
+/** Implements BGSAVE. Replies once the backup has accepted the request, without waiting for the upload. */
 function backgroundSave(args: Arguments, { server: { backup } }: Caller): RespReply | Promise<RespReply> {
   if (args.length > 2 || (args[1] && keywordOf(args[1]) !== 'SCHEDULE')) throw syntaxError();
   if (!backup)

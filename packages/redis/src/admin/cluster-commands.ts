@@ -17,7 +17,7 @@ function runCluster(args: Arguments, caller: Caller): RespReply {
   checkRole(roleOf(caller), { name: 'cluster', group: 'cluster' }, args);
   const [master, ...replicas] = endpointsOf(server, roleOf(caller));
   const subcommand = keywordOf(args[1]);
-  // Fail, so that the client asks another node.
+  // An isolated or stuck node may have an outdated topology. Fail, so that the client asks another node.
   if (server.isolation.isIsolatedOrStuck && ['SLOTS', 'SHARDS', 'NODES'].includes(subcommand))
     throw isolatedError(server.isolation.whyStuck());
   switch (subcommand) {
@@ -101,8 +101,8 @@ function infoText(nodeCount: number, isFailing: boolean): string {
     .join('');
 }
 
-/** Shared fields for commands that simply succeed, because every node already serves reads. */
-const noOpCommand = {
+/** Shared fields for ASKING, READONLY and READWRITE. The default handlers only reply OK. */
+const clientModeCommand = {
   flags: 'loading stale fast',
   categories: ['@connection'],
   permission: 'read',
@@ -110,6 +110,7 @@ const noOpCommand = {
   runInScript: () => ok,
 } as const;
 
+/** Builds the handler for READONLY or READWRITE, which decide whether a draining node redirects the client's reads. */
 function replicaReadsHandler({ isOn }: { isOn: boolean }) {
   return (_: Arguments, client: RespClient): RespReply => {
     client.readsFromReplica = isOn;
@@ -138,12 +139,17 @@ export const clusterCommands: readonly RespCommand[] = define('cluster', [
     session: runClusterOrFailover,
     runInScript: runCluster,
   },
-  { ...noOpCommand, syntax: 'asking', flags: 'fast', summary: 'Has no effect, because slots never migrate.' },
+  { ...clientModeCommand, syntax: 'asking', flags: 'fast', summary: 'Has no effect, because slots never migrate.' },
   {
     syntax: 'readonly',
-    ...noOpCommand,
+    ...clientModeCommand,
     session: replicaReadsHandler({ isOn: true }),
     summary: 'Keeps reads on this node while it drains.',
   },
-  { syntax: 'readwrite', ...noOpCommand, session: replicaReadsHandler({ isOn: false }), summary: 'Reverts READONLY.' },
+  {
+    syntax: 'readwrite',
+    ...clientModeCommand,
+    session: replicaReadsHandler({ isOn: false }),
+    summary: 'Reverts READONLY.',
+  },
 ]);

@@ -49,6 +49,7 @@ type Categorized = Pick<RespCommand, 'group' | 'flags' | 'categories'>;
 function categoriesOf({ group, flags, categories: extraCategories = [] }: Categorized): readonly string[] {
   const flagNames = new Set(flags.split(' '));
   const found = new Set([...extraCategories, flagNames.has('fast') ? '@fast' : '@slow']);
+  // A command without flags, such as a container of subcommands, is not in its group's category.
   const hasGroupCategory = flags !== '' && (group !== 'pubsub' || flagNames.has('pubsub'));
   if (hasGroupCategory) found.add(categoryByGroup[group] ?? `@${group}`);
   if (flagNames.has('admin')) found.add('@admin').add('@dangerous');

@@ -77,7 +77,10 @@ function parseChange(name: string, text: string, server: RespServer): Change {
   }
 }
 
-/** Settings that also have command-line flags, so nodes may differ even when no value is stored. */
+/**
+ * Settings that also have command-line flags. Nodes may have been started with different values, so CONFIG SET stores
+ * these even if this node already has the requested value.
+ */
 const settingsWithFlags: ReadonlySet<string> = new Set(['notify-keyspace-events', 'latency-monitor-threshold']);
 /** How long CONFIG GET waits for a leader before replying with local values. */
 const catchUpTimeoutMs = 250;
@@ -130,6 +133,7 @@ export function runConfig(args: Arguments, client: RespClient): RespReply | Prom
       client.server.accounting.reset();
       return ok;
     default:
+      // SET is the only remaining subcommand.
       return setConfig(args.slice(2), client);
   }
 }

@@ -24,7 +24,7 @@ export function parsePolicy(
     throw new RespError(
       'argument(s) must be one of the following: volatile-lru, volatile-lfu, allkeys-lru, allkeys-lfu, noeviction',
     );
-  // Keep the current policy if it can already evict any key.
+  // Keep the current policy if it can already evict any key. Otherwise, use the SIEVE algorithm.
   const allKeysPolicy = canBeFull(current) ? 'sieve' : current;
   return { eviction: keys === 'volatile' ? 'volatile' : allKeysPolicy, tracksFrequencies: order === 'lfu' };
 }

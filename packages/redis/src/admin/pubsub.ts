@@ -178,12 +178,15 @@ function definePublish(name: string, kind: 'channel' | 'shard'): Definition {
 export function handlePubsubQuery(server: SubscriptionSource, parts: Arguments): Arguments {
   const isClusterWide = parts[0] !== undefined && equalBytes(parts[0], allNodes);
   return isClusterWide
-    ? [allNodes, ...subscriptionsOf(server, parts.slice(1), 'cluster')]
-    : subscriptionsOf(server, parts, 'node');
+    ? [allNodes, ...namesOrCountsOf(server, parts.slice(1), 'cluster')]
+    : namesOrCountsOf(server, parts, 'node');
 }
 
-/** Returns subscriber counts for the given names, or all subscribed names if none are given. */
-function subscriptionsOf(
+/**
+ * Replies to a query, which is a subscription kind followed by names. Returns each name's subscriber count as a varint,
+ * or all subscribed names if the query has none.
+ */
+function namesOrCountsOf(
   server: SubscriptionSource,
   [kind, ...names]: Arguments,
   scope: 'node' | 'cluster',
@@ -270,8 +273,8 @@ async function runPubsub(args: Arguments, client: RespClient): Promise<RespReply
   const clusterQuery = [allNodes, ...query];
   const leaderReply = leader === undefined ? undefined : await relay.links!.query(leader, clusterQuery);
   // The leader's reply starts with the echoed `allNodes`.
-  const subscriptions = leaderReply?.length ? leaderReply.slice(1) : subscriptionsOf(server, query, 'cluster');
-  return runAcrossTurns(toReply([subscriptions]), client);
+  const namesOrCounts = leaderReply?.length ? leaderReply.slice(1) : namesOrCountsOf(server, query, 'cluster');
+  return runAcrossTurns(toReply([namesOrCounts]), client);
 }
 
 export const pubsubCommands: readonly RespCommand[] = define('pubsub', [
@@ -297,7 +300,7 @@ export const pubsubCommands: readonly RespCommand[] = define('pubsub', [
     session: runPubsub,
     runInScript: (args, { server }) => {
       const { query, toReply } = parseQuery(args);
-      return finish(toReply([subscriptionsOf(server, query, 'cluster')]));
+      return finish(toReply([namesOrCountsOf(server, query, 'cluster')]));
     },
   },
 ]);

@@ -40,7 +40,10 @@ function slowLog(args: Arguments, { server }: Pick<RespClient, 'server'>): RespR
   }
 }
 
-/** Implements WAIT. Every acknowledged write is already on a majority, and nothing is known about the other nodes. */
+/**
+ * Implements WAIT without waiting. It reports the replicas in a majority, because every acknowledged write is already
+ * on one, and nothing is known about the other nodes.
+ */
 function countReplicas([, requestedCount, timeout]: Arguments, client: Pick<RespClient, 'server'>): RespReply {
   if (requireInteger(timeout) < 0n) throw new RespError('ERR timeout is negative');
   // The requested number of replicas is validated, but otherwise ignored.

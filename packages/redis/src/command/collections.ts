@@ -109,6 +109,7 @@ export function unwrapItems(reply: Reply | undefined, type: CollectionType): rea
   return readItems(checkAccepted(reply).value ?? noBytes, type);
 }
 
+/** Returns the member or the value of each item. */
 export function pluckItems(items: readonly Item[], part: 'member' | 'value'): readonly RespReply[] {
   return items.map((item) => item[part]);
 }

@@ -8,7 +8,7 @@ export interface LeaderTask extends RemoteJob {
   readonly steps: readonly TrackedStep[];
   /** Reserves memory for the replies. Returns false if not enough is available. */
   readonly tryReserve: (bytes: number) => boolean;
-  /** Set for blocking commands, and for tasks from other nodes. */
+  /** Cancels the task. Set for blocking commands, and for tasks from other nodes. */
   readonly stop?: StopSignal | undefined;
   /** Set for a task from another node: its request, and its index in that request. */
   readonly guest?: { readonly request: Pick<JobRequest, 'nonce' | 'number' | 'term'>; readonly at: number } | undefined;

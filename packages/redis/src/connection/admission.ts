@@ -57,8 +57,8 @@ export function needsCluster(command: RespCommand): boolean {
 export const isPublish = ({ name }: RespCommand): boolean => name === 'publish' || name === 'spublish';
 
 /**
- * Throws if an isolated node must reject the command. If the node is merely leaderless, most commands are allowed: they
- * wait for a leader or read at the `local` consistency level.
+ * Throws if a node that is cut off from its cluster must reject the command. If the node is merely leaderless, most
+ * commands are allowed: they wait for a leader or read at the `local` consistency level.
  */
 function checkAvailable(command: RespCommand, { server, transaction }: RespClient): void {
   // On an embedded standby node, `dispatch` replies that the message had no receivers.
@@ -74,7 +74,8 @@ function checkAvailable(command: RespCommand, { server, transaction }: RespClien
 
 /**
  * Checks whether this client may run the command now, and returns the command. Every command is checked here before it
- * runs or is queued, even if an engine will run it. Throws a `RespError`.
+ * runs or is queued, even if an engine (an external server) will run it. Also counts unknown commands, disconnects a
+ * client that sends HTTP, and calls a read's `onAdmit`. Throws a `RespError` or a `DcacheError`.
  */
 export function admitCommand(command: RespCommand | undefined, args: Arguments, client: RespClient): RespCommand {
   const { access } = client;

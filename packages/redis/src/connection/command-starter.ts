@@ -36,9 +36,11 @@ export interface StarterHost {
   readonly dropIfDisconnected: (command: RespCommand) => boolean;
   /** See `SubscriptionSync.tryAdmit`. */
   readonly trySyncSubscription: (command: RespCommand, args: Arguments) => boolean;
-  /** This and the next two callbacks delegate to the connection's `FailedPipeline`. */
+  /** Returns which commands to reject because an earlier command in the pipeline failed. See `FailedPipeline`. */
   readonly refusal: () => ReturnType<FailedPipeline['refusalAt']>;
+  /** Keeps rejecting the pipeline's commands, because the client has not seen the latest rejection yet. */
   readonly extendFailure: () => void;
+  /** Starts rejecting the rest of the pipeline, because a command found the cluster unavailable. */
   readonly failPipeline: () => void;
   /** Schedules the connection to resume at the end of this event loop turn. */
   readonly schedule: () => void;
@@ -108,6 +110,7 @@ export class CommandStarter {
     return memory;
   }
 
+  /** Starts a command unless it must wait, and updates the client's state. Returns false if it must wait. */
   #start(args: Arguments): boolean {
     const { client } = this.#host;
     const { server } = client;
@@ -128,7 +131,8 @@ export class CommandStarter {
     }
     if (command?.group === 'pubsub' && !this.#host.trySyncSubscription(command, args)) return false;
     if (command && args.length > keysPerTurn && !this.#preparePrefixes(command, args)) return false;
-    // Building a large write can outlast the election timeout. Reads are limited in size or run in steps.
+    // Building a large write can outlast the election timeout, so tell the other nodes that this one is busy. Reads are
+    // limited in size or run in steps.
     if (args.length >= manyItems && command?.kind !== 'read' && server.hasCache) server.cache.announceBusy?.();
     // Encode earlier replies first, because HELLO and RESET may switch the protocol version.
     if (command?.kind === 'session') this.#host.replies.write();
@@ -221,6 +225,7 @@ export class CommandStarter {
     return slot;
   }
 
+  /** Records a finished step in the metrics, and ends the connection if the step has no reply. */
   #onStepEnd({ requested, args, kind, startMs, reply, error }: Step): void {
     if (this.#groupEndedAtMs === 0 || kind === 'engine') this.#groupEndedAtMs = performance.now();
     const endMs = this.#groupEndedAtMs;

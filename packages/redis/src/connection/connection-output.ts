@@ -13,7 +13,10 @@ const maxPushedBytes = hostLimits().queues.subscriberBytes;
 /** Maximum input to discard after the last reply, while the client has not yet noticed the close. */
 const maxDroppedBytes = 1_048_576;
 
-/** Sends replies to the socket through `replies`, `writer` and `sender`, and enforces the limits for slow readers. */
+/**
+ * A connection's output: `replies` orders the replies, `writer` encodes them, and `sender` passes them to the socket.
+ * Also enforces the limits for slow readers.
+ */
 export class ConnectionOutput {
   readonly replies: ReplyQueue;
   readonly writer: RespReplyWriter = new RespReplyWriter();

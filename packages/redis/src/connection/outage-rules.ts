@@ -22,7 +22,8 @@ export function waitsForService({ server, isHttpRequest }: RespClient): boolean 
 export function isTransientError(error: RespError, { outage, isolation }: RespServer): boolean {
   const { kind } = isolation.availability;
   if (!(error instanceof OutageError) || kind === 'unavailable' || !outage?.checkTransient()) return false;
-  // A healthy node rejects writes deliberately during a handover, or when the backup lag exceeds its limit.
+  // `LOADING` from a healthy node is not transient. Such a node rejects writes deliberately, during a handover or when
+  // the backup lag exceeds its limit.
   return kind !== 'normal' || !error.message.startsWith('LOADING');
 }
 

@@ -62,6 +62,7 @@ export class QuickGets {
   #runGets(chunk: Uint8Array): number {
     const { client } = this.#connection;
     if (!client.server.hasCache) return 0;
+    // `views` is a zero-copy lookup function, or a promise of one if the read must wait for a barrier.
     const views = client.server.cache.views();
     if (!(views instanceof Promise)) {
       // No barrier is needed, but these GETs must not overtake queued chunks.

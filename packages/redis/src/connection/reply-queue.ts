@@ -21,7 +21,7 @@ export interface Slot {
   readonly pushedBytes?: number;
   /** Set for the reply to MULTI. */
   opensTransaction?: boolean;
-  /** Set if the reply is large. */
+  /** The memory reserved for a large reply. It is released when the reply is written. */
   replyMemory?: ReplyReservation | undefined;
 }
 
@@ -31,7 +31,10 @@ type OnError = (error: RespError, unanswered: () => readonly Slot[]) => boolean;
 /** The initial estimate of the reply size, used until a reply has been measured. */
 const initialReplyEstimateBytes = 131_072;
 
-/** Buffers a connection's replies so that they are written in command order. */
+/**
+ * Buffers a connection's replies and pushed messages so that they are written in command order. Also withholds the
+ * replies to MULTI and its queued commands, and estimates the size of future replies.
+ */
 export class ReplyQueue {
   readonly #writer: RespReplyWriter;
   readonly #onError: OnError;
@@ -42,7 +45,7 @@ export class ReplyQueue {
   replyBytes: number = initialReplyEstimateBytes;
   /** Size of the most recent reply, or 0 before the first. */
   lastBytes = 0;
-  /** Once set, no more replies are written. */
+  /** Set when `onError` suppresses an error. No more replies are written, and the connection must close. */
   isAbandoned = false;
   /**
    * The number of MULTI and QUEUED replies held back until the next reply. They are sent or dropped together with it,

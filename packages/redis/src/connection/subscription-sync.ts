@@ -89,7 +89,10 @@ export class SubscriptionSync {
       this.#holds.shift()!.release();
   }
 
-  /** After a subscription change, holds the replies until a `PUBLISH` on any node would reflect the change. */
+  /**
+   * If subscriptions have changed, tells the other nodes. The replies are held until a `PUBLISH` on any node would
+   * reflect the change.
+   */
   announce(): void {
     const { client, resume, destroy } = this.#connection;
     if (!client.hasChangedSubscriptions || this.isAnnouncing) return;

@@ -30,7 +30,7 @@ import { runOnEngine } from './engine-replies.js';
 /** The maximum number of keys that a client may watch. EXEC checks them all in one event loop turn. */
 const maxWatchedKeys = 10_000;
 
-/** Replies up to this size take no more memory than their commands. */
+/** Replies up to this size are not charged to client memory, because they take no more than their commands did. */
 const maxUnchargedReplyBytes = 512;
 
 const replyDroppedError = withoutStack(

@@ -78,7 +78,7 @@ export class BatchPlan {
     return true;
   }
 
-  /** Accepts a write, or a transaction of `members`. A write that needs preparation must be the plan's only step. */
+  /** Accepts a write or a MULTI transaction. A write that `needsPreparation` must be the plan's only step. */
   #tryAddWrite(step: Step): boolean {
     const { members } = step;
     if (members ? members.some(needsPreparation) : needsPreparation(step)) {
@@ -128,6 +128,7 @@ export class BatchPlan {
     this.#isTask ||= this.#filledKeys.length > 0 && this.#removesAddedItems(write, step);
   }
 
+  /** Records the key that a write adds items to, if clients may be blocked on it. */
   #recordFilledKey({ write }: Step): void {
     if (write?.type !== CommandType.update) return;
     const { update } = write;
@@ -154,6 +155,7 @@ export class BatchPlan {
   }
 }
 
+/** Whether commands such as BLPOP can block on this type in order to remove its items. */
 function canBeAwaited(type: CollectionType): boolean {
   return type === CollectionType.list || type === CollectionType.sortedSet;
 }
@@ -173,7 +175,10 @@ function expiresLater(write: Command, nowMs: number): boolean {
   return true;
 }
 
-/** Whether the leader prepares this write in advance. Earlier writes in the same batch would invalidate that work. */
+/**
+ * Whether a write moves so many items that the leader prepares it in advance. Earlier writes in the same batch would
+ * invalidate that work.
+ */
 function needsPreparation({ write, owner }: Step): boolean {
   if (write?.type !== CommandType.update || write.update.type !== UpdateType.items) return false;
   return (

@@ -31,7 +31,10 @@ interface Request {
   finish: FinishRequest;
 }
 
-/** Runs on the leader and receives guest tasks, which other nodes have forwarded through `SentTasks`. */
+/**
+ * Handles guest tasks on the leader. These are tasks that other nodes have forwarded through `SentTasks`. Runs them,
+ * sends their results back, and stops them if their sender cancels the request or disconnects.
+ */
 export class GuestTasks {
   readonly #link: Pick<TaskLink, 'term' | 'leader'>;
   readonly #run: (task: LeaderTask) => Promise<JobResult | DcacheError>;
@@ -92,6 +95,7 @@ export class GuestTasks {
       if (from === nodeId) for (const signal of stopSignals) signal.stop();
   }
 
+  /** Stops a running request, which then sends its results. For an unknown request, confirms that it will not run. */
   #cancel(id: string, finish: FinishRequest): void {
     const activeRequest = this.#requests.get(id);
     if (activeRequest) {
@@ -117,7 +121,9 @@ const lostReplyError = withoutStack(
 interface CompletedTask {
   readonly queued: { readonly task: LeaderTask };
   readonly outcomes: readonly StepOutcome[];
+  /** The total size of the replies. */
   readonly bytes: number;
+  /** Whether the task wrote or queued a side effect. Other tasks can run again, so they need no receipt. */
   readonly hasEffect: boolean;
 }
 

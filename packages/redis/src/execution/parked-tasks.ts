@@ -12,6 +12,7 @@ export interface QueuedTask {
   readonly queuedAtMs: number;
   /** Set when a blocking command found no items and had to wait. */
   plan: WaitPlan | undefined;
+  /** Whether the task is in `ParkedTasks`, waiting for one of its keys to get items. */
   isParked: boolean;
   /** Whether the task has a result in a batch that has not been applied yet. */
   isTaken: boolean;
@@ -19,7 +20,10 @@ export interface QueuedTask {
   failures: number;
 }
 
-/** Blocked tasks from all nodes, indexed by key in arrival order. */
+/**
+ * Blocked tasks from all nodes, indexed by key in arrival order. Also watches the cache, and marks an awaited key as
+ * ready when it changes.
+ */
 export class ParkedTasks {
   readonly #server: () => RespServer;
   readonly #onReady: () => void;
@@ -82,7 +86,7 @@ export class ParkedTasks {
     if (this.hasReady) this.#onReady();
   }
 
-  /** Returns the names of the keys that have changed since the last call. */
+  /** Returns the names of the ready keys, and clears their marks. */
   takeReady(): TextSet {
     const readyKeys = this.#readyKeys;
     this.#readyKeys = new TextSet();

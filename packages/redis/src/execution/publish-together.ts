@@ -11,8 +11,8 @@ export function publishTogether(steps: readonly Step[]): Promise<void> {
       for (let at = 0; at < steps.length; at++) steps[at]!.end(counts[at]);
     },
     (error: unknown) => {
-      // Libraries do not await PUBLISH, so an error would crash an embedded node's application. Delivery is at most
-      // once anyway, so report zero receivers.
+      // `outage` is set only on an embedded node. Libraries do not await PUBLISH, so an error would crash that node's
+      // application. Delivery is at most once anyway, so report zero receivers.
       const isUnconfirmed = server.outage && error instanceof DcacheError && error.code === 'unknown-outcome';
       for (const step of steps)
         if (isUnconfirmed) step.end(0);

@@ -44,7 +44,7 @@ function mustRunIncrementally({ command, args, owner }: Step): boolean {
     : owner.client.server.cache.usage.stats().entries > maxEntriesPerTurn;
 }
 
-/** Runs a read synchronously, with its own memory allowance. Command errors are thrown. */
+/** Runs a read synchronously with its own memory allowance, or returns `mustRunAlone`. Command errors are thrown. */
 function readNow(step: Step, entries: ReadableEntries, call: Call = step): RespReply | typeof mustRunAlone {
   if (step.args.length > maxInlineArguments || mustRunIncrementally(step)) return mustRunAlone;
   const result = runRead(call, entries, deferringStrategies[step.owner.client.writer.version], new Allowance());
@@ -96,7 +96,7 @@ function readWithinLimits(steps: readonly Step[], find: Find): readonly (RespRep
       const reply = readNow(step, entries);
       if (reply === mustRunAlone) break;
       const bytes = replyMemoryBytes(reply);
-      // A large reply may have to wait for memory, in which case the command is retried.
+      // Without memory for a large reply, discard it and end the group. The read runs again later.
       if (bytes > smallBytes && !step.openReplyMemory().tryReserve(bytes)) break;
       totalBytes += bytes;
       results.push(reply);
@@ -175,7 +175,7 @@ export function estimateReplyBytes(step: Step): number {
     const reply = readNow(step, entries, { command, args, database });
     return reply === mustRunAlone ? Number.POSITIVE_INFINITY : replyMemoryBytes(reply);
   } catch {
-    // The read may succeed once the preceding writes are applied.
+    // The read may succeed once the preceding writes are applied, so assume a small reply.
     return smallBytes;
   }
 }
@@ -251,14 +251,14 @@ function readCollections(step: Step): Promise<RespReply> {
   return memory.read(async (admit) => {
     let deferredRead: DeferredRead | undefined;
     try {
-      const found = await server.cache.readStore({ admit, keys: () => keysOf([step]) }, (find) => {
+      const started = await server.cache.readStore({ admit, keys: () => keysOf([step]) }, (find) => {
         // If the read is being retried, release the previous attempt's snapshots.
         deferredRead?.release();
         const outcome = startRead(find, admit);
         if (outcome instanceof DeferredRead) deferredRead = outcome;
         return outcome;
       });
-      const reply = found instanceof DeferredRead ? await found.run(found.snapshots) : found;
+      const reply = started instanceof DeferredRead ? await started.run(started.snapshots) : started;
       memory.hold(replyMemoryBytes(reply));
       return reply;
     } finally {

@@ -26,7 +26,7 @@ export async function runTask(steps: readonly Step[], hints: TaskHints): Promise
   const { client } = first.owner;
   const { server } = client;
   // Whether to send script sources instead of digests. Set once the leader reports an unknown digest.
-  let hasTexts = false;
+  let sendsScriptSources = false;
   const hasReservedHint = hints.replyBytes > unreservedBytes && first.openReplyMemory().tryReserve(hints.replyBytes);
   let maxBytes = hasReservedHint ? hints.replyBytes : unreservedBytes;
   // Halve the estimate for each task, so that one large reply stops affecting later reservations.
@@ -35,11 +35,11 @@ export async function runTask(steps: readonly Step[], hints: TaskHints): Promise
     // Defined for a client that tracks keys with NOLOOP. Its task runs alone, so that its changes can be identified.
     const endTracking = server.tracking.beginWrite(client);
     const task: LeaderTask = {
-      steps: steps.map((step) => toTaskStep(step, hasTexts)),
+      steps: steps.map((step) => toTaskStep(step, sendsScriptSources)),
       version: client.writer.version,
       maxBytes,
       isAlone: endTracking !== undefined,
-      hasTexts,
+      hasTexts: sendsScriptSources,
       tryReserve: (bytes) => bytes <= maxBytes || first.openReplyMemory().tryReserve(bytes),
     };
     let result: JobResult | undefined;
@@ -53,10 +53,11 @@ export async function runTask(steps: readonly Step[], hints: TaskHints): Promise
     } finally {
       endTracking?.(result?.revisions ?? []);
     }
-    hasTexts ||= result.lacksScript === true;
+    sendsScriptSources ||= result.lacksScript === true;
     if (first.isDone || !result.neededBytes) continue;
-    // The replies did not fit. Wait for a larger reservation, then retry.
+    // The replies did not fit, so retry with a larger reservation.
     maxBytes = Math.max(Math.ceil(retryHeadroomFactor * result.neededBytes), 2 * maxBytes);
+    // Nothing is read here: `read` only waits, by repeating the callback until `admit` can reserve the memory.
     await first.openReplyMemory().read(async (admit) => admit(maxBytes));
   }
 }
@@ -68,7 +69,8 @@ function applyOutcomes(steps: readonly Step[], task: LeaderTask, { outcomes }: J
     const outcome = outcomes[at];
     const round = roundResultOf(task.steps[at]!, outcome);
     if (round) {
-      // Accumulate the count across rounds. An unfinished command is always the last one that ran.
+      // A command that removes many items runs in rounds, and `step.reply` accumulates their counts. An unfinished
+      // command is always the last one that ran.
       const step = steps[at]!;
       step.reply = Number(step.reply ?? 0) + round.count;
       if (round.isFinished) step.end(step.reply);
@@ -80,6 +82,7 @@ function applyOutcomes(steps: readonly Step[], task: LeaderTask, { outcomes }: J
   return totalReplyBytes;
 }
 
+/** Ends a step with the leader's reply, or fails it with the leader's error. */
 export function endWithOutcome(step: Step, outcome: StepOutcome): void {
   if (outcome instanceof DcacheError || outcome instanceof RespError) step.fail(outcome);
   else step.end(outcome);
@@ -87,13 +90,13 @@ export function endWithOutcome(step: Step, outcome: StepOutcome): void {
 
 function toTaskStep(
   { requested, args, database, members, watched, trackKeys, owner }: Step,
-  hasTexts: boolean,
+  sendsScriptSources: boolean,
 ): TrackedStep {
   const { server } = owner.client;
   const toTaskCommand = (step: Pick<Step, 'requested' | 'args' | 'database'>): TrackedStep['commands'][number] => ({
     database: step.database,
     args:
-      hasTexts && step.requested.name.startsWith('evalsha')
+      sendsScriptSources && step.requested.name.startsWith('evalsha')
         ? withScriptSource(step.requested.name, step.args, server)
         : step.args,
   });

@@ -44,6 +44,7 @@ export async function runInSlices(step: Step, { from, to, isCounted, check }: Di
   return encodeIfLarge(replies.flat(), owner.client.writer.version, () => step.openReplyMemory().nextTurn());
 }
 
+/** Runs one slice as a command of its own, either as a plain write or as a task on the leader. */
 async function runSlice({ owner, requested, database, trackKeys }: Step, args: Arguments): Promise<RespReply> {
   const slice = new Step(nestedOwner(owner), requested, args, database, trackKeys);
   for (const arg of args) slice.bytes += arg.length;

@@ -85,9 +85,11 @@ export class Step {
    * - `write` is known without reading any data.
    * - `task` reads before it writes.
    * - `alone` is never grouped with other steps.
-   * - `engine` and `message` are sent together with adjacent steps of the same kind.
+   * - `engine` runs on an external server, and `message` publishes through the leader. Both are sent together with
+   *   adjacent steps of the same kind.
    */
   kind: 'read' | 'write' | 'task' | 'alone' | 'engine' | 'message' = 'alone';
+  /** What a `message` step publishes. */
   message: Message | undefined = undefined;
   /** Overrides how an `alone` or `engine` step runs. By default, the command's kind decides. */
   run: (() => RespReply | Promise<RespReply>) | undefined = undefined;
@@ -97,6 +99,7 @@ export class Step {
   division: Division | undefined = undefined;
   /** The queued commands, if this step is a transaction. */
   members: readonly Step[] | undefined = undefined;
+  /** A transaction's conditions on the keys that its client has watched. */
   watched: readonly Check[] = noChecks;
   /** The size of the arguments. */
   bytes = 0;

@@ -155,7 +155,10 @@ export class TaskQueue {
     if (this.#tasks.length > 0) this.#requestBatch();
   }
 
-  /** Runs the batch's side effects and settles its tasks. `reply` is undefined if the batch needed no log entry. */
+  /**
+   * Runs the batch's side effects and settles its tasks, or requeues them if the transaction was rejected. `reply` is
+   * undefined if the batch needed no log entry.
+   */
   #onApplied(batch: TaskBatch, reply: Reply | undefined): void {
     const rejections = new TextMap<Reply>();
     const results = reply?.results ?? [];
@@ -164,6 +167,7 @@ export class TaskQueue {
       const write = batch.writes[at]!;
       if (isRefused(results[at]!) && 'key' in write) rejections.set(nameOf(write.key), results[at]!);
     }
+    // A rejected pop leaves its items in place, so other parked tasks may still get them.
     if (rejections.size > 0) this.#parked.markReady(batch.awaitedKeys);
     const isFullyRejected = rejections.size > 0 && results.every(isRefused);
     // A full cache judges a transaction by its first write. Retry separately, since a later step may only delete.
@@ -179,6 +183,7 @@ export class TaskQueue {
       if (rejections.size > 0)
         for (const [at, names] of written.entries())
           outcomes[at] = rejectionErrorFor(names, rejections) ?? outcomes[at];
+      // A task that runs alone owns all the writes. Its client needs their revisions for CLIENT TRACKING NOLOOP.
       const revisions = queuedTask.task.isAlone ? results.map((result) => result.revision) : undefined;
       const result = { outcomes, neededBytes, lacksScript, revision, revisions };
       // The client's next command can run on another node, and must not overtake the messages.

@@ -36,6 +36,7 @@ export class TaskRouter {
     this.#queue = queue;
     if (!link) return;
     const barrier = (): Promise<unknown> => server().cache.readStore({ level: 'linearizable' }, () => undefined);
+    // A fence is a log entry that changes nothing. Once it is committed, all earlier entries are too.
     const fence = (): Promise<unknown> => server().cache.write({ type: CommandType.touch, keys: [] });
     const sent = new SentTasks({ link, barrier, fence, clock });
     const guests = new GuestTasks(link, (task) => queue.run(task));
@@ -66,6 +67,7 @@ export class TaskRouter {
         leaderWaitStartedAtMs += clock.monotonicMs() - admissionStartedAtMs;
       }
       const attemptStartedAtMs = clock.monotonicMs();
+      // Only a blocking command that is still waiting can be parked, which means that it waits for items on the leader.
       const mayPark = task.stop?.isStopped === false;
       const leader = this.#cluster?.link.leader ?? 'self';
       let result: JobResult | DcacheError = notRun;

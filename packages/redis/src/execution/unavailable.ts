@@ -29,7 +29,10 @@ export function mustWaitForLeader(server: RespServer): boolean {
   }
 }
 
-/** Whether a step has failed in such a way that the rest of its pipeline must fail, too. */
+/**
+ * Whether the rest of a step's pipeline must fail. That is so if the step found the cluster unavailable, and either may
+ * write or is a read while there is still no leader.
+ */
 export function failsPipeline(step: Step): boolean {
   const { error, owner } = step;
   return error !== undefined && isUnavailable(error) && (mayWrite(step) || mustWaitForLeader(owner.client.server));

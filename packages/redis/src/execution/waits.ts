@@ -53,6 +53,7 @@ export async function runBlocking(step: Step, plan: WaitPlan): Promise<RespReply
     await cache.write({ type: CommandType.transaction, checks: [], writes: [plan.toRestoringWrite(reply)], atomic });
     return noReply;
   } catch (error) {
+    // The connection is closing, so the client gets no error either.
     if (emptyReply === noReply) return noReply;
     throw error;
   } finally {
@@ -87,7 +88,8 @@ async function awaitItems(
       args = resolvedArgs;
       owner.client.waiting!.isStarting = false;
     }
-    // A popped item goes to one client, so the data size bounds its memory. A read is copied for every waiting client.
+    // Limit the reply only for a read, which is copied for every waiting client. A popped item goes to one client, so
+    // the data size already bounds its memory.
     const maxBytes = command.kind === 'read' ? unreservedBytes : Number.MAX_SAFE_INTEGER;
     const task: LeaderTask = {
       steps: [{ kind: 'wait', commands: [{ args, database }], watched: [], trackKeys }],

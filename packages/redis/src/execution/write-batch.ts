@@ -34,6 +34,7 @@ import { maxGroupedArguments, mayNeedTask, type Step } from './step.js';
 /** A batch's read replies need a memory reservation only if they exceed this size. */
 export const maxBatchReadBytes = 2_097_152;
 
+/** The error for a read that could not run at its position between the writes, or had no memory for its reply. */
 const missedReadError = (): DcacheError =>
   new DcacheError(
     'busy',
@@ -51,7 +52,9 @@ export function writeCount(write: Command): number {
  * Reads between the writes are not logged. This node runs each at its position while applying the writes.
  */
 export class WriteBatch implements WriteReceiver {
+  /** Called between the writes while this node applies them, to run the reads. Undefined if there are no reads. */
   readonly observe: WriteObserver | undefined;
+  /** Orders this batch after the connection's previous batch. Undefined if batches do not overlap. */
   readonly order: WriteOrder | undefined;
   readonly #steps: readonly Step[];
   readonly #reads: Step[] = [];
@@ -59,6 +62,7 @@ export class WriteBatch implements WriteReceiver {
   /** Whether the batch has a single step, whose write is used directly as `#command`. */
   readonly #isSingleWrite: boolean;
   readonly #onEnd: (reply: Reply | undefined, error?: unknown) => void;
+  /** Reports the batch's revisions, so that a client with CLIENT TRACKING NOLOOP is not told of its own writes. */
   #endTracking: ((revisions: readonly number[]) => void) | undefined;
   #entries: ReadableEntries | undefined;
   #finishedReadCount = 0;

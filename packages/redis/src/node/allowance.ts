@@ -15,12 +15,18 @@ const largeCollectionBytes = 65_536;
 const heapCheckBytes = 1_048_576;
 
 /**
- * Limits the memory of one command, transaction or script (docs/design/commands.md#memory-of-a-request). All code that
- * copies or expands data calls `spend`, including the store and dump readers, so commands need no checks of their own.
+ * Limits the memory of one command, transaction or script (docs/design/commands.md#memory-of-a-request). It counts
+ * three kinds of memory:
+ *
+ * - Held (`spend`): copies that the request may still reference, such as its reply. The store and the dump readers
+ *   report these through the `Meter` interface, so most commands need no checks of their own.
+ * - Temporary (`chargeTemporary`): copies that are dropped immediately, and work of a similar cost. These count only
+ *   toward the total of all copies, which may reach `maxCopyFactor` times the limit.
+ * - Retained (`chargeRetained`): data that a transaction keeps until it is in the log.
  *
  * The limit starts at `maxReadBytes`. Each large collection that the request uses raises it once, because the request
- * may read all its items. Repeating a key, field or pattern does not raise it. Regardless of its limit, a request fails
- * when the heap is nearly full (docs/design/capacity.md#memory).
+ * may read all its items. In a transaction, small collections do too. Repeating a key, field or pattern does not raise
+ * it. Regardless of its limit, a request fails when the heap is nearly full (docs/design/capacity.md#memory).
  */
 export class Allowance implements Meter {
   readonly #reserve: ((bytes: number) => void) | undefined;
@@ -32,13 +38,13 @@ export class Allowance implements Meter {
   /**
    * Large collections not yet added to the limit. This is deferred, because deduplicating is slow and rarely needed.
    */
-  #uncountedCollections: [key: Uint8Array, bytes: number][] | undefined;
+  #pendingCollections: [key: Uint8Array, bytes: number][] | undefined;
   #countedKeys: TextSet | undefined;
   /**
    * The size of the values and changes that a transaction retains until it is in the log. It is checked against the
    * limit separately from the copies.
    */
-  keptBytes = 0;
+  #retainedBytes = 0;
   /** The bytes charged since the last heap check. */
   #uncheckedBytes = 0;
 
@@ -58,41 +64,44 @@ export class Allowance implements Meter {
     return withMeter(this, work);
   }
 
-  /** Counts a copy that the request may keep referring to, and reserves client memory for it. */
+  /** Charges held memory, and reserves client memory for it. Implements `Meter`. */
   spend(bytes: number): void {
     this.#heldBytes += bytes;
     this.#enforceLimit(this.#heldBytes);
-    this.copy(bytes);
+    this.chargeTemporary(bytes);
     // Include the reply overhead, so that a read does not have to wait a second time for those few bytes.
     this.#reserve?.(this.#heldBytes + 2 * replyOverheadBytes);
   }
 
-  /** Counts a temporary copy. */
-  copy(bytes: number): void {
+  /** Charges a temporary copy, or work that costs as much as copying `bytes`. */
+  chargeTemporary(bytes: number): void {
     this.#totalBytes += bytes;
     this.#enforceLimit(this.#totalBytes / maxCopyFactor);
     this.#checkHeap(bytes);
   }
 
-  /** Counts memory that a transaction retains. A negative value releases it. */
-  keep(bytes: number): void {
-    this.keptBytes += bytes;
-    this.#enforceLimit(this.keptBytes);
+  /** Charges memory that a transaction retains. A negative value releases it. */
+  chargeRetained(bytes: number): void {
+    this.#retainedBytes += bytes;
+    this.#enforceLimit(this.#retainedBytes);
     this.#checkHeap(objectBytes + Math.max(0, bytes));
   }
 
-  /** Raises the limit for a small collection, which `noteCollection` ignores. Call at most once per key. */
-  found(bytes: number): void {
+  /**
+   * Raises the limit for a small collection. Ignores a large collection, which `noteCollection` handles. Call at most
+   * once per key.
+   */
+  noteSmallCollection(bytes: number): void {
     if (bytes < largeCollectionBytes) this.#maxBytes += collectionLimitFactor * bytes;
   }
 
   /** Raises the limit for all collections used so far, and returns the total increase. */
-  countAddedBytes(): number {
-    this.#raiseLimit();
+  raiseLimitForCollections(): number {
+    this.#addPendingCollectionsToLimit();
     return this.#maxBytes - maxReadBytes;
   }
 
-  /** Runs `work`, then releases the memory that it spent. The caller must not retain its copies. */
+  /** Runs `work`, then releases the held memory that it charged. The caller must not retain its copies. */
   withTemporaryMemory<Result>(work: () => Result): Result {
     const before = this.#heldBytes;
     try {
@@ -107,8 +116,8 @@ export class Allowance implements Meter {
    */
   noteCollection(key: Uint8Array, bytes: number): void {
     if (bytes < largeCollectionBytes) return;
-    this.#uncountedCollections ??= [];
-    this.#uncountedCollections.push([key, bytes]);
+    this.#pendingCollections ??= [];
+    this.#pendingCollections.push([key, bytes]);
   }
 
   #checkHeap(bytes: number): void {
@@ -122,9 +131,9 @@ export class Allowance implements Meter {
     );
   }
 
-  #raiseLimit(): void {
+  #addPendingCollectionsToLimit(): void {
     this.#countedKeys ??= new TextSet();
-    for (const [key, bytes] of this.#uncountedCollections?.splice(0) ?? []) {
+    for (const [key, bytes] of this.#pendingCollections?.splice(0) ?? []) {
       const name = nameOf(key);
       if (!this.#countedKeys.has(name)) this.#maxBytes += collectionLimitFactor * bytes;
       this.#countedKeys.add(name);
@@ -133,7 +142,7 @@ export class Allowance implements Meter {
 
   #enforceLimit(bytes: number): void {
     if (bytes <= this.#maxBytes) return;
-    this.#raiseLimit();
+    this.#addPendingCollectionsToLimit();
     if (bytes > this.#maxBytes)
       throw new DcacheError(
         'too-large',
@@ -164,7 +173,7 @@ export function metered(find: Find): Find {
     if (!found) return undefined;
     const { collection } = found;
     if (collection) Allowance.current?.noteCollection(key, collection.bytes + collection.size * objectBytes);
-    else Allowance.current?.copy(eagerBytes(found));
+    else Allowance.current?.chargeTemporary(eagerBytes(found));
     return found;
   };
 }
@@ -186,7 +195,7 @@ export function withAllowances(cache: RespCache): RespCache {
     nowMs: () => cache.nowMs(),
     listen: (listener) => cache.listen(listener),
     listenToLibraries: (listener) => cache.listenToLibraries?.(listener),
-    transact: (compute, clients) => cache.transact(compute, clients),
+    transact: (compute, waitingCount) => cache.transact(compute, waitingCount),
     admit: () => cache.admit?.(),
     ...(cache.announceBusy && { announceBusy: cache.announceBusy }),
     ...(cache.tasks && { tasks: cache.tasks }),
@@ -207,5 +216,5 @@ export function withAllowances(cache: RespCache): RespCache {
 
 /** Charges for arguments that a script retains until its transaction is applied, such as a published message. */
 export function chargeRetainedArguments(args: readonly Uint8Array[]): void {
-  for (const { length } of args) Allowance.current?.keep(length);
+  for (const { length } of args) Allowance.current?.chargeRetained(length);
 }

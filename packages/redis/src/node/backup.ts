@@ -27,7 +27,7 @@ export type Availability =
   /** Commands are rejected. During a failover, they are first held for a while (see `RespServer.holdsCommands`). */
   | { readonly kind: 'failing-over' | 'unavailable'; readonly reason: string };
 
-/** Reports on outages of an embedded node, whose clients cannot switch to another node.  */
+/** Reports on outages of an embedded node, whose clients cannot switch to another node. */
 export interface RespOutage {
   /**
    * Updates the outage state, and returns whether the outage is temporary: the node recently lost or changed its

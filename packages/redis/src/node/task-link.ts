@@ -7,7 +7,7 @@ export type SendResults = (payload: Uint8Array) => Promise<void> | undefined;
  * `TaskRouter` assigns the `on...` callbacks.
  */
 export interface TaskLink {
-  /** The term of the current leader, or 0. */
+  /** The Raft term of the current leader, or 0 if no leader is known. */
   readonly term: number;
   /** Whether to keep waiting for a task's outcome after a failure. Returns undefined to use the normal timeout. */
   keepsWaiting?(): boolean | undefined;

@@ -20,7 +20,7 @@ export interface IoThread {
     readStore<Result>(view: FindView, read: (find: Find) => Result): { readonly result: Result } | undefined;
     write(command: Command): Promise<Reply>;
   };
-  /** Log time, and whether the main thread must run all commands. */
+  /** The current log time. `holdsCommands` is set while the main thread must run all commands, as for MONITOR. */
   readonly state: { readonly nowMs: number; readonly holdsCommands: boolean };
   readonly limits: Limits;
   readonly resources: Resources;

@@ -77,6 +77,7 @@ function* stepsOf({
 }: FileContent): Generator<readonly Uint8Array[], void> {
   const version = entries.hasExpiringFields ? fieldExpiryRdbVersion : defaultRdbVersion;
   yield [utf8(`REDIS${String(version).padStart(4, '0')}`)];
+  // `about` marks an auxiliary field, which is a name and a text.
   yield [Uint8Array.of(FileMark.about), ...stringParts(utf8('redis-ver')), ...stringParts(utf8(redisVersion))];
   for (const code of libraries) yield [Uint8Array.of(FileMark.library), ...stringParts(code)];
   let currentDatabase: number | undefined;

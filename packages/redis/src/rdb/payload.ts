@@ -72,7 +72,7 @@ export function* collectionParts(
   const { type, size, expiring, firstExpiryMs } = collection;
   if (type === CollectionType.stream) {
     const steps = dumpStream(new Stream(collection), hasShortBacklen);
-    // `dumpStream` yields nothing, and returns all parts at the end.
+    // `dumpStream` yields only to pause, and returns all parts at the end, so the earlier steps are empty.
     for (;;) {
       const step = steps.next();
       yield step.value ?? [];

@@ -136,7 +136,7 @@ function* groupParts(stream: Stream, group: Group): Generator<undefined, readonl
   return parts;
 }
 
-/** Loads a dump's entries and groups into an empty stream. */
+/** Loads a dump's metadata (`about`), entries and groups into an empty stream. */
 export function loadDumpedStream(stream: Stream, { about, entries, groups }: DumpedStream): void {
   stream.metadata = { ...about, nextGroup: groups.length + 1 };
   for (const { id, fields } of entries) stream.putEntry(id, fields);

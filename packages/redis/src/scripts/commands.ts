@@ -36,7 +36,7 @@ function defineEval(
       const script = resolve(sourceOrDigest!, server);
       if (script) shareScript(script, ownerOf(client), server);
     } catch (error) {
-      // The command reports an invalid first line when it runs.
+      // Ignore an invalid shebang line here. The command reports it when it runs.
       if (!(error instanceof RespError)) throw error;
     }
   };

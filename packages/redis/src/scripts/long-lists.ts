@@ -17,6 +17,7 @@ export function longListStrategy(result: LuaWriter): ReadStrategy<RespReply> {
     const listing = command.list?.(call.args, entries);
     if (!listing) return readWhole(command, call, entries);
     const { count, rankOf, toElements } = listing;
+    // A listing with `rankOf` selects random items. `buildListingReply` limits their number.
     if (count <= itemsPerSlice || rankOf) return buildListingReply(listing);
     for (let offset = 0; offset < count; offset += itemsPerSlice) {
       const lengthBefore = result.length;

@@ -28,7 +28,7 @@ const maxErrorPrefixes = 128;
 /** Call statistics for one command. */
 type CallStats = Pick<Metrics['series'][number], 'verb' | 'count' | 'sumSeconds' | 'counts'>;
 
-/** Counts commands in the metrics that all protocols share. */
+/** Counts commands, errors and key accesses in the metrics that all protocols share, and reports them for INFO. */
 export class Accounting {
   readonly #metrics: Metrics;
   readonly #seriesByCommand = new Map<CommandSpec, Series>();
@@ -74,7 +74,7 @@ export class Accounting {
 
   /**
    * Records a finished command and its error, if any. Times come from `performance.now()`, and `endMs` defaults to now.
-   * The slow log measures from `turnMs` if that is later than `startMs`.
+   * The slow log measures from `turnMs`, when earlier commands had finished, if that is later than `startMs`.
    */
   recordCommand(
     command: CommandSpec,

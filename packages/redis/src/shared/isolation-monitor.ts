@@ -15,11 +15,15 @@ export function isolatedError(reason = 'it cannot reach a leader or its engine')
   return new RespError(`CLUSTERDOWN this node cannot serve requests because ${reason}; connect to another node`);
 }
 
-/** Detects when this node is cut off from its cluster or stuck, so that clients can be sent to another node. */
+/**
+ * Detects when this node is cut off from its cluster or stuck, so that clients can be sent to another node. Also holds
+ * the node's `Availability`, and wakes the connections that wait for it to change.
+ */
 export class IsolationMonitor {
   readonly #canServe: () => boolean;
   /** Returns why the node cannot serve despite having a leader, or undefined if it is not stuck. */
   readonly whyStuck: () => string | undefined;
+  /** Stops the periodic checks. */
   readonly stop: () => void;
   #consecutiveFailures = 0;
   /** If this has a `reason`, the node counts as isolated regardless of the checks. */

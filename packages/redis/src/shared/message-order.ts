@@ -65,7 +65,7 @@ export class MessageOrder {
     if (!this.#cache) return () => {};
     return this.#cache.listen((change) => {
       if (this.#queue.length > 0) {
-        // Such a change, for example a snapshot, stands for writes that are not reported individually.
+        // A snapshot stands for writes that are not reported individually, so the listeners must handle it first.
         if (hidesWrites(change)) this.#holdForListeners();
         else this.#deliverUpTo(change.revision - 1);
       }
@@ -78,7 +78,10 @@ export class MessageOrder {
     return this.#queue.length === 0 && (revision === noRevision || !this.#cache || this.#cache.revision >= revision);
   }
 
-  /** Calls `deliver` once `revision` is applied and earlier messages are delivered. */
+  /**
+   * Calls `deliver` once `revision` is applied and earlier messages are delivered. If the queue is over its size limit,
+   * first drops the waiting messages. `isBarrier` is set only by `drained`.
+   */
   add(revision: number, bytes: number, deliver: () => void, isBarrier = false): void {
     if (!isBarrier && this.#bytes > this.#limit.maxBytes) this.#dropAll();
     if (this.isDue(revision)) return deliver();

@@ -130,8 +130,8 @@ export function parseFlags(text: string): string {
 }
 
 /**
- * Returns the Redis event names for a change. A write with a TTL produces two events. `by` overrides the default event
- * name, and `quiet` suppresses the event.
+ * Returns the Redis event names for a change. A write with a TTL (`isTimed`) produces two events. `by` overrides the
+ * default event name, and its value `quiet` suppresses the event.
  */
 function eventsOf({ kind, by, isTimed }: Change): readonly string[] {
   switch (kind) {

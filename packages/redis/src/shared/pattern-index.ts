@@ -4,6 +4,7 @@ import { literalsOf, type MatchBudget } from '../syntax/glob.js';
 const maxAnchorBytes = 5;
 /** For this many patterns or fewer, testing them all is faster than searching the index. */
 const maxLinearSearchPatterns = 16;
+/** Maximum number of substrings of a pattern that are considered as its anchor. */
 const maxAnchorTries = 8;
 /** The search cost per byte of text, in `MatchBudget` steps. */
 const stepsPerByte = 16;

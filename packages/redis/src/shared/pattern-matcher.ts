@@ -11,6 +11,7 @@ const maxSharedStepsPerMessage = 20_000_000;
 const sharedStepsPerTurn = 60_000_000;
 /** The fixed cost of testing a pattern, on top of one step for every four of its bytes. */
 const stepsPerPattern = 64;
+/** The size of the cache of pattern bytes. A message with more candidate patterns bypasses it. */
 const maxCachedPatterns = 32;
 
 /** Matches channels against patterns within a work budget (docs/design/messages.md#pattern-matching). */

@@ -49,6 +49,7 @@ interface Publication {
  */
 export class Publisher {
   readonly #context: PublisherContext;
+  /** Briefly defers a small batch, so that more messages can join it. */
   readonly #batchDelay: BatchDelay;
   #queue: Publication[] = [];
   #queuedBytes = 0;
@@ -57,6 +58,7 @@ export class Publisher {
   #isFlushScheduled = false;
   /** The sequence numbers of the unreleased holds (see `holdMessages`), in ascending order. */
   readonly #holds = new Set<number>();
+  /** The sequence number of the latest hold, or 0 before the first. */
   #lastHold = 0;
   /** Collects messages while a log entry's effects run. */
   #committedMessages: Message[] | undefined;

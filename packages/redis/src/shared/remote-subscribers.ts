@@ -182,6 +182,7 @@ export class RemoteSubscribers {
   }
 }
 
+/** Whether the peer's counts stay current without queries, because it pushes its changes or does not serve Redis. */
 function hasFeed(peer: Peer): boolean {
   return peer.nextQueryAtMs === Number.POSITIVE_INFINITY;
 }

@@ -29,7 +29,7 @@ export interface TimeLimitOptions {
  * (docs/design/scripts.md#time-limits). `usedKeyCount` returns the number of distinct keys used so far. Work on new
  * keys is exempt, because their number is limited separately. A script that deletes a large queue thus gets the time it
  * needs, while an endless loop gets only `timeoutMs`. `largestCollectionSize` returns the item count of the largest
- * collection used so far.
+ * collection used so far, which also extends the limit. The function also calls `announceBusy` when that is due.
  */
 export function startTimeLimit(
   options: TimeLimitOptions,

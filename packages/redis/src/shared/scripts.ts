@@ -16,7 +16,7 @@ export interface Script extends LuaSource {
   readonly flags: readonly FunctionFlag[] | undefined;
 }
 
-/** This node's script cache and its lazily created Lua interpreter. */
+/** Parses, caches and runs this node's scripts and function libraries. The Lua interpreter is created on first use. */
 export class Scripts {
   readonly cache: ScriptCache<Script> = new ScriptCache();
   /** The `performance.now()` time at which the interpreter finished loading, or 0 if it has not been loaded. */
@@ -95,7 +95,8 @@ export class Scripts {
       version: redisVersion,
       versionNumber: redisVersionNumber,
       typed: typedReplies,
-      // Readers' scripts must not displace writers' compiled scripts. Only writers can load a library.
+      // A guest is a script that no client with write access has stored. It must not displace writers' compiled
+      // scripts. A library is never a guest, because only writers can load one.
       isGuest: ({ sha, isLibrary }) => {
         const script = this.cache.get(sha);
         return !isLibrary && !(script && this.cache.ownersOf(script).includes(writersOwner));

@@ -60,7 +60,7 @@ export class SubscriberFeed {
     };
   }
 
-  /** Sends all changes made so far. */
+  /** Sends all changes made so far, yielding between messages. */
   *sendInSteps(): Steps<void> {
     const targetCount = this.#sentCount + this.#unsentChanges.length;
     this.send();

@@ -35,7 +35,10 @@ export function checkChannel(name: Uint8Array): void {
     throw new RespError(`ERR the channel name must be at most ${maxChannelBytes} bytes, got ${name.length}`);
 }
 
-/** The subscriptions of this node's clients. A "name" is a channel or pattern, stored as a Latin-1 string. */
+/**
+ * Holds the subscriptions of this node's clients within a memory limit, and delivers messages to them. A "name" is a
+ * channel or pattern, stored as a Latin-1 string.
+ */
 export class Subscriptions {
   readonly #clients: Readonly<Record<SubscriptionKind, TextMap<Set<Subscriber>>>> = {
     channel: new TextMap(),

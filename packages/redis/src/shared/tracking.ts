@@ -71,7 +71,10 @@ export interface TrackedClient extends Subscriber {
   readonly writer: { readonly version: RespVersion };
 }
 
-/** Notifies clients when keys that they may have cached change, on any node. */
+/**
+ * Implements CLIENT TRACKING for this node's clients. Records which keys they read, and sends invalidations when those
+ * keys change through any node. In BCAST mode, clients get invalidations for key prefixes instead.
+ */
 export class Tracking {
   readonly #clients: ReadonlyMap<number, TrackedClient>;
   readonly #cache: Pick<RespCache, 'listen'>;
@@ -156,6 +159,7 @@ export class Tracking {
   createKeyTracker({ id, tracking }: TrackedClient): ((names: readonly string[]) => void) | undefined {
     if (!tracking || tracking.isBroadcast) return undefined;
     const { reads, caching } = tracking;
+    // With OPTIN, a read is tracked only after CACHING YES. With OPTOUT, it is tracked unless it follows CACHING NO.
     const isTracked = reads === 'all' || caching === 'yes' || (reads === 'optout' && !caching);
     return isTracked ? (names) => this.#addReader(id, names) : undefined;
   }
@@ -207,6 +211,7 @@ export class Tracking {
   #onChange({ kind, key, revision: changeRevision }: Change): void {
     // Expiry and eviction never count as a client's own write.
     const revision = kind === 'expired' || kind === 'evicted' ? noRevision : changeRevision;
+    // These changes do not name their keys, so invalidate everything.
     if (kind === 'clear' || kind === 'replaced') {
       this.#clearReaders();
       for (const client of this.#trackingClients) this.#notify(client, { name: undefined, revision });

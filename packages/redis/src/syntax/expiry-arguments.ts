@@ -38,6 +38,7 @@ export function expiryFromAmount(command: string, word: string, amount: bigint, 
   if (!isInteger64(ms) || !isInteger64(atMs)) throw invalidTimeError(command);
   // Clamp times beyond the safe integer range. Such an entry effectively never expires.
   if (atMs > BigInt(Number.MAX_SAFE_INTEGER)) return { type: ExpiryType.at, ms: Number.MAX_SAFE_INTEGER };
+  // An expiry time of 0 means no expiry, so use 1 for any earlier time.
   if (isAbsolute || ms <= 0n) return { type: ExpiryType.at, ms: Math.max(1, Number(atMs)) };
   return { type: ExpiryType.after, ms: Number(ms) };
 }

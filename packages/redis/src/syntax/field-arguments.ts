@@ -94,7 +94,7 @@ export function parseFieldExpiry(command: string, unit: string, time: Uint8Array
   return expiry;
 }
 
-/** Parses the arguments after the time in HEXPIRE and related commands. */
+/** Parses the arguments after the time in HEXPIRE and related commands. `only` is the NX, XX, GT or LT condition. */
 export function parseExpireOptions(args: Arguments): { readonly fields: Arguments; readonly only: ExpireOnly } {
   let only: ExpireOnly = ExpireOnly.always;
   const form = { ...namesForm, badCountMessage: 'ERR Parameter `numFields` should be greater than 0' };

@@ -166,7 +166,7 @@ class Automaton {
     const finalBit = 1 << (this.#finalState & 31);
     // If the pattern ends with a star, the rest of the text does not matter.
     const trailingStarBit = starStates[finalWord]! & finalBit;
-    // Each byte costs `words + 1` steps. Allow one byte too many, so that running out leaves the budget negative.
+    // Each byte costs `wordCount + 1` steps. Allow one byte too many, so that running out leaves the budget negative.
     const end = Math.min(bytes.length, Math.max(0, Math.floor(budget.left / (wordCount + 1))) + 1);
     let textAt = 0;
     while (textAt < end && (states[finalWord]! & trailingStarBit) === 0) {

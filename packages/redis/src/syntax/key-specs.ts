@@ -9,7 +9,7 @@ interface Range {
   /** The last key's position: relative to the first key if non-negative, otherwise relative to the end. */
   readonly last: number;
   readonly step: number;
-  /** If this is 2, only the first half of the remaining arguments are keys, as in XREAD. */
+  /** 0 means no limit. If this is 2, only the first half of the remaining arguments are keys, as in XREAD. */
   readonly limit: number;
 }
 

@@ -129,6 +129,7 @@ export const databaseCommands: readonly RespCommand[] = define('server', [
       const databases = [parseSwapIndex('first', args[1]), parseSwapIndex('second', args[2])] as const;
       if (databases.some((index) => index < 0n || index >= BigInt(databaseCount))) throw outOfRange();
       const [first, second] = databases;
+      // With `checksKeys`, the swap fails if a key would be invalid in the other database.
       return first === second
         ? undefined
         : { type: CommandType.swap, databases: [Number(first), Number(second)], checksKeys: true };

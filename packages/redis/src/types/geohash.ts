@@ -14,6 +14,7 @@ const earthRadiusMeters = 6_372_797.560856;
 const alphabet = '0123456789bcdefghjkmnpqrstuvwxyz';
 /** A search subdivides its grid cells for as long as their number stays within this limit. */
 const maxRanges = 24;
+/** Widens a search's bounding box to allow for rounding errors. */
 const marginDegrees = 1e-6;
 
 export function isValidLocation({ longitude, latitude }: Coordinates): boolean {

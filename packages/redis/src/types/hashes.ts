@@ -60,7 +60,8 @@ function incrementByFloat([, key, field, amount]: Arguments, entries: Entries): 
   const oldValue = found?.find(field!)?.value ?? utf8('0');
   checkDecimal(oldValue, 'ERR hash value is not a float');
   const sum = utf8(addDecimals(textOf(oldValue), textOf(amount!)));
-  // Write the field together with its current expiry time, so that it keeps its TTL.
+  // Write the field together with its current expiry time, so that it keeps its TTL. `restoring` reads that time from
+  // the item's score.
   const operation = restoring(hash, [item(field!, sum, found?.expiryOf(field!))]);
   throwIfRejected(entries.apply(collectionUpdate(key!, hash, 'hincrbyfloat', operation)));
   return sum;

@@ -49,7 +49,7 @@ function computeLengths(a: Uint8Array, b: Uint8Array): Uint16Array {
     throw new RespError('ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len');
   spend(Uint16Array.BYTES_PER_ELEMENT * cellCount);
   // Charge extra for CPU time, because computing a cell costs more than copying its bytes.
-  Allowance.current?.copy(16 * cellCount);
+  Allowance.current?.chargeTemporary(16 * cellCount);
   // Cell (i, j) is the subsequence length for the first i bytes of `a` and the first j bytes of `b`.
   const lengths = new Uint16Array(cellCount);
   for (let i = 1; i <= a.length; i++)

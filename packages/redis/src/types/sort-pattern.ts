@@ -18,7 +18,7 @@ const costPerByte = { read: 8, write: 128, number: 128 };
 
 /** Charges a key name or weight to the request's allowance, which limits its work. Throws if that is exceeded. */
 export function chargeSortWork({ length }: Uint8Array, use: keyof typeof costPerByte): void {
-  if (length > freeBytes) Allowance.current?.copy(costPerByte[use] * (length - freeBytes));
+  if (length > freeBytes) Allowance.current?.chargeTemporary(costPerByte[use] * (length - freeBytes));
 }
 
 /** The context in which patterns are resolved. */

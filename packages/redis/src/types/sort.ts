@@ -136,7 +136,7 @@ function* sortInSteps(
       const value = withTemporaryMemory(() => pattern.lookUp(element, context));
       // Charge even for missing values and for `#`, which involve no copy and would otherwise be free.
       spend((value?.length ?? 0) + replyOverheadBytes);
-      if (target) Allowance.current?.copy(chargePerStoredItem);
+      if (target) Allowance.current?.chargeTemporary(chargePerStoredItem);
       found.push(value);
       cost += pattern.costOf(element.length);
       if (cost < maxCostPerStep) continue;

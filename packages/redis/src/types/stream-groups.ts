@@ -179,6 +179,7 @@ export function findPendingEntries(
   return found;
 }
 
+/** Implements XACK, which emits no keyspace event. */
 function acknowledge([, key, groupName, ...ids]: Arguments, entries: Entries): RespReply {
   const stream = Stream.find(entries, key!);
   const group = stream?.group(groupName!);

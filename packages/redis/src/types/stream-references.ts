@@ -6,10 +6,14 @@ import { maxStreamId, type StreamId } from './stream-ids.js';
 export const referenceModes: ReadonlySet<string> = new Set(['KEEPREF', 'DELREF', 'ACKED']);
 export const modeSyntax = '[KEEPREF | DELREF | ACKED]';
 
-/** Removes up to `count` of the oldest entries, stopping at ID `to`. Returns how many were removed. */
+/**
+ * Removes up to `count` of the oldest entries, stopping at ID `to`. `mode` is one of `referenceModes`, and defaults to
+ * KEEPREF. Returns how many entries were removed.
+ */
 export function removeOldest(stream: Stream, mode: string | undefined, count: number, to: StreamId): number {
   const groups = mode === 'ACKED' || mode === 'DELREF' ? stream.groups : [];
   if (mode === 'ACKED' && groups.length > 0) return removeAcknowledged(stream, count, to);
+  // `groups` is empty unless DELREF must remove their pending entries.
   let remaining = count;
   for (const id of groups.length > 0 ? stream.ids(0n, to) : []) {
     if (remaining-- === 0) break;

@@ -57,14 +57,14 @@ export interface UsedKeys {
   largest: number;
 }
 
-/** Tracks an overlay's memory use in bytes. `keep` and `copy` throw if the limit is exceeded. */
+/** Tracks an overlay's memory use in bytes. The `charge` methods throw if the limit is exceeded. */
 export interface OverlayMeter {
   /** Counts retained memory. A negative value releases it. */
-  keep(bytes: number): void;
+  chargeRetained(bytes: number): void;
   /** Counts a temporary copy. */
-  copy(bytes: number): void;
-  /** Called once for each stored collection, with the memory needed to copy its items. */
-  found?(bytes: number): void;
+  chargeTemporary(bytes: number): void;
+  /** Called once for each stored collection, with the memory needed to copy its items. Ignores large collections. */
+  noteSmallCollection?(bytes: number): void;
 }
 
 /** Maximum number of keys in one transaction, unless a script raises it. */
@@ -159,7 +159,7 @@ export class OverlayEntries implements EntryTable {
         if (isRemembered) this.#markers.set(name, isWritten ? 'deleted' : 'read');
         else this.#forget(name);
         // Release the value's memory, and also the name's unless a marker holds it.
-        this.#meter?.keep(-valueLength(entry) - (isRemembered ? 0 : name.length));
+        this.#meter?.chargeRetained(-valueLength(entry) - (isRemembered ? 0 : name.length));
       }
     }
     this.#recentStates = new Map();
@@ -191,7 +191,7 @@ export class OverlayEntries implements EntryTable {
   }
 
   put(key: Uint8Array, content: EntryContent): void {
-    this.#meter?.copy(eagerBytes(content));
+    this.#meter?.chargeTemporary(eagerBytes(content));
     this.#setEntry(this.accessKey(key), content);
   }
 
@@ -222,7 +222,7 @@ export class OverlayEntries implements EntryTable {
   }
 
   assign(key: Uint8Array, draft: CollectionDraft, { expiresAtMs = 0 }: SetMeta): void {
-    this.#meter?.keep(draft.bytes + draft.size * objectBytes);
+    this.#meter?.chargeRetained(draft.bytes + draft.size * objectBytes);
     if (draft.size > 0) this.#setDraft(this.accessKey(key), draft, expiresAtMs);
   }
 
@@ -300,7 +300,7 @@ export class OverlayEntries implements EntryTable {
     if (!collection) return;
     usedKeys.items += collection.size;
     usedKeys.largest = Math.max(usedKeys.largest, collection.size);
-    this.#meter?.found?.(collection.bytes + collection.size * objectBytes);
+    this.#meter?.noteSmallCollection?.(collection.bytes + collection.size * objectBytes);
   }
 
   #countLongKey({ length }: Uint8Array): void {
@@ -330,7 +330,7 @@ export class OverlayEntries implements EntryTable {
         condition: found ? { type: ConditionType.revision, revision: found.revision } : ifAbsent,
       });
     const entry = found && storedOf(found);
-    this.#meter?.keep((marker ? 0 : key.length) + valueLength(entry));
+    this.#meter?.chargeRetained((marker ? 0 : key.length) + valueLength(entry));
     const existed = isWritten || entry !== undefined;
     const isRemembered = existed || hasCheck || marker !== undefined;
     const needsTouch = found !== undefined && !this.#store.notesTouches;
@@ -356,7 +356,7 @@ export class OverlayEntries implements EntryTable {
     expiresAtMs = content?.expiresAtMs ?? 0,
   ): void {
     const exists = content !== undefined && !hasExpired(expiresAtMs, this.#nowMs);
-    this.#meter?.keep((exists ? valueLength(content) : 0) - valueLength(state.entry));
+    this.#meter?.chargeRetained((exists ? valueLength(content) : 0) - valueLength(state.entry));
     if (!exists) state.entry = undefined;
     else if (content.large)
       state.entry = withLarge(content.large, { flags: content.flags, expiresAtMs, revision: pendingRevision });

@@ -15,6 +15,7 @@ export class ChangedKeys {
   /** Called at each change. */
   onChange: () => void = () => {};
 
+  /** Queues a changed key. If the change affects a whole database or the queue is full, the next `take` throws. */
   add({ kind, key }: Change): void {
     if (this.#abortReason) return;
     if (kind === 'clear' || kind === 'replaced')

@@ -4,6 +4,7 @@ import type { RespClient } from '../../command/command.js';
 
 /** Sending pauses while the client has more unread output than this. */
 const maxUnreadBytes = 262_144;
+/** Larger data is sent in pieces of this size, so that the client's pace is checked between them. */
 const maxPieceBytes = 262_144;
 /** How often to poll a slow client, and how long it may stall before its copy is aborted. */
 const pollIntervalMs = 5;

@@ -26,6 +26,7 @@ class DebugMode {
   readonly #isSync: boolean;
   readonly #getTable: GetCommandTable | undefined;
   session: DebugSession | undefined;
+  /** Whether the session can end by applying writes, so that its debugger commands need write permission. */
   #mayWrite = false;
 
   constructor(isSync: boolean, getTable: GetCommandTable | undefined) {

@@ -76,6 +76,7 @@ export class Recording {
   }
 }
 
+/** Applies a recorded call's writes again. */
 export function applyWrites({ writes }: RecordedCall, entries: Pick<Entries, 'apply'>): void {
   for (const write of writes) entries.apply(readCommand(new ByteReader(write)));
 }

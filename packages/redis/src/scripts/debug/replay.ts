@@ -33,6 +33,7 @@ const stopSignal = Symbol('the script has stopped');
  */
 export class Replay implements LuaHost, LuaDebugger {
   readonly debugger: LuaDebugger = this;
+  /** The debugger's own Lua code, which is loaded before the script. */
   readonly source: Uint8Array = inspector;
   readonly seed: number;
   readonly output: DebugOutput;
@@ -43,8 +44,9 @@ export class Replay implements LuaHost, LuaDebugger {
   readonly reports: (() => void)[] = [];
   /** Effects of the whole run that count as writes, such as PUBLISH. */
   readonly messages: (() => void)[] = [];
-  /** See `Recording.position` and `Recording.line`. */
+  /** The number of line events so far in this run. */
   position = 0;
+  /** The source line number of the latest line event. */
   line = 0;
   /** Why the script paused, if it reached a new position. */
   reason: string | undefined;

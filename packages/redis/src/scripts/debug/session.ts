@@ -23,7 +23,7 @@ import { interpret } from './requests.js';
 const firstKeyAt = 3;
 /** The estimated memory cost of one source line, including a breakpoint. */
 const lineBytes = 64;
-/** Runs write only to a private overlay of the store and lock nothing, so other clients can change the same keys. */
+/** A debugged script writes to a private overlay and locks nothing, so other clients can change the same keys. */
 const conflictMessage = 'another client has changed a key that the script has used';
 
 /**
