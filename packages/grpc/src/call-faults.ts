@@ -7,7 +7,7 @@ import { Status, type StatusError } from './status.js';
 export const deadlineBeforeStart: StatusError = {
   code: Status.deadlineExceeded,
   fault: 'too-late',
-  details: 'the deadline of the call (grpc-timeout) passed before it started; nothing was done',
+  details: 'the deadline (grpc-timeout) expired before the call started; nothing was done',
 };
 
 /** The deadline passed while the handler was running. */

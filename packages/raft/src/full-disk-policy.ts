@@ -80,6 +80,7 @@ export class FullDiskPolicy {
   /** Number of pauses since this leader's disk became full. */
   #pauseCount = 0;
   #pausedUntilMs: number | undefined;
+  /** When this leader began waiting for the witness's vote. Undefined if it is not waiting. */
   #awaitsWitnessSinceMs: number | undefined;
 
   constructor(options: FullDiskPolicyOptions) {
@@ -153,7 +154,7 @@ export class FullDiskPolicy {
       const suitability = suitabilityOf(peer, status);
       const isBetter = suitability > oldSuitability;
       if (isBetter && status.leadTransferee !== peer.id) this.#triedVoters.delete(peer.id);
-      // A voter that is only briefly behind has not become less suitable.
+      // Otherwise, update the recorded suitability. Ignore a drop to `lagging`, which is usually brief.
       else if (isBetter || suitability === Suitability.none) this.#triedVoters.set(peer.id, suitability);
     }
   }

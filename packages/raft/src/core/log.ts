@@ -74,7 +74,7 @@ export class RaftLog {
     if (entries.length === 0) return;
     const first = entries[0]!.index;
     if (first <= this.committed)
-      invariantViolated(`entry ${first} would replace a committed one (committed to ${this.committed})`);
+      invariantViolated(`entry ${first} would replace a committed entry (commit index ${this.committed})`);
     this.unstable.replaceFrom(entries);
   }
 
@@ -90,7 +90,7 @@ export class RaftLog {
     if (conflictAt < entries.length) {
       const index = entries[conflictAt]!.index;
       if (index <= this.committed)
-        invariantViolated(`entry ${index} conflicts with a committed one (committed to ${this.committed})`);
+        invariantViolated(`entry ${index} conflicts with a committed entry (commit index ${this.committed})`);
       this.unstable.replaceFrom(conflictAt === 0 ? entries : entries.slice(conflictAt));
     }
     this.commitTo(Math.min(commit, lastNew));
@@ -190,7 +190,7 @@ export class RaftLog {
 
   /** Marks the entries up to `index` as being applied. `bytes` is their total size. */
   acceptApplying(index: number, bytes: number, allowUnstable: boolean): void {
-    if (index > this.committed) invariantViolated(`entry ${index} is applied but only ${this.committed} is committed`);
+    if (index > this.committed) invariantViolated(`cannot apply entry ${index} (commit index ${this.committed})`);
     this.applying = index;
     this.#applyingBytes += bytes;
     // If entries were left out because of the limit, the next one would exceed it.

@@ -14,7 +14,9 @@ import type { Trace } from './trace.js';
  * offset - 1, and replaces everything before it.
  */
 export class Unstable {
+  /** Index of the first entry that is not known to be on disk. */
   offset: number;
+  /** Index of the first entry that has not been handed to the driver. The entries before it are being written. */
   inProgress: number;
   snapshot: Snapshot | undefined = undefined;
   snapshotInProgress = false;

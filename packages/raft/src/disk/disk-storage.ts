@@ -52,7 +52,8 @@ export interface DiskStorageOptions {
 }
 
 /**
- * The log on disk.
+ * The log and its latest snapshot on disk. This class also locks the directory, stores the node and cluster IDs, and
+ * recovers the log at startup.
  *
  * Entries that are appended during a write are written together in the next one (group commit). The first failed write
  * or sync is final: the state on disk is unknown afterwards, and a later successful sync does not prove that the data
@@ -72,6 +73,7 @@ export class DiskStorage implements LogStorage {
   readonly #logger: Logger;
   readonly #configuredFsync: FsyncPolicy;
   #fsync: FsyncPolicy;
+  /** Set once this process has lost the directory lock. */
   #lockLoss: RaftError | undefined;
   #identity: Identity;
   #hardState: HardState = emptyHardState;
@@ -418,7 +420,8 @@ export class DiskStorage implements LogStorage {
       vote: term >= metadata.term ? vote : noNode,
       commit: Math.max(commit, metadata.index),
     };
-    // The process ended after a leader's snapshot was durable, but before the log recorded it. The old log is obsolete.
+    // If the log lacks the snapshot's last entry, the process ended after a leader's snapshot became durable, but
+    // before the log recorded it. The old log is then obsolete, so discard it.
     if (this.term(metadata.index) !== metadata.term) await this.#reset(metadata, this.#hardState);
   }
 }

@@ -73,7 +73,10 @@ export async function isAlive(directory: string, owner: Owner): Promise<boolean>
   return isRunning(owner) || (isFromAnotherContainer(owner) && (await isBeingModified(directory)));
 }
 
-/** Whether the process is still running. A killed process keeps its ID until its parent reads the exit status. */
+/**
+ * Whether the owner's process is still running. The start time rules out another process with the same ID. A zombie
+ * counts as dead, although it keeps its ID until its parent reads the exit status.
+ */
 function isRunning({ pid, started }: Owner): boolean {
   if (pid === process.pid) return started === startTimeOf(pid);
   try {

@@ -147,7 +147,8 @@ export class SegmentStore {
     for (const sequence of sequences)
       await this.#recoverSegment(sequence, sequence === sequences.at(-1), reuseBuffer, onFrame);
     const [oldest] = this.#segments;
-    // A segment is removed only when the next one has a frame.
+    // Compaction removes a segment only after the next one has a frame. If the oldest segment has no frame, the segment
+    // before it must therefore have been lost.
     if (oldest && oldest.sequence > 1 && !oldest.hasFrame) throw this.#missingSegmentError(oldest.sequence - 1);
     if (this.current === undefined) await this.roll(/* payloadBytes */ 0);
     else await this.#newestMarker.advance(this.current.sequence);

@@ -53,6 +53,7 @@ const FrameField = {
 const sectorBytes = 512;
 const frameAlignment = 32;
 const frameHeaderBytes = 32;
+/** The last byte of every frame, before its padding. */
 const trailer = 0xdc;
 const trailerBytes = 1;
 const magic = new TextEncoder().encode('DCRAFTWL');
@@ -122,7 +123,10 @@ export function frameBytes(payloadBytes: number): number {
   return Math.ceil((frameHeaderBytes + payloadBytes + trailerBytes) / frameAlignment) * frameAlignment;
 }
 
-/** Encodes a frame to be written at `position`, which must be a multiple of 32. Pads the frame to a multiple of 32. */
+/**
+ * Encodes a frame to be written at `position`, which must be a multiple of 32. Pads the frame to a multiple of 32.
+ * `number` counts the segment's frames from 1. `unsynced` is 0 for a synced frame; see the layout above.
+ */
 export function encodeCommitFrame(
   payload: Uint8Array,
   number: number,

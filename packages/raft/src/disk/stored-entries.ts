@@ -80,7 +80,7 @@ export class StoredEntries {
     position: number,
     firstUnwritten: number,
   ): void {
-    // Entries may have been replaced during the write.
+    // Skip entries that were replaced during the write, because their index now belongs to another entry.
     for (const { entry, offset, length } of writtenEntries)
       if (this.#cache.at(entry.index) === entry)
         this.#locations.setLocation(entry.index, segment.sequence, position + offset, length);

@@ -25,6 +25,7 @@ interface Mailbox {
   readonly lock: Uint8Array<SharedArrayBuffer>;
 }
 
+/** The indexes in `Mailbox.fields`. */
 const Field = {
   /** Sequence numbers of the latest requested and completed writes. Each thread waits for the other's to change. */
   requested: 0,

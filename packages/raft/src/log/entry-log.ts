@@ -76,8 +76,8 @@ export class EntryLog extends LogWindow<Entry | ArchivedEntry | undefined> {
   }
 
   /**
-   * Returns the buffers of entries `first` to `last` to the pool. The caller must then remove these entries
-   * immediately.
+   * Returns the buffers of entries `first` to `last` to the buffer pool. The caller must then remove these entries
+   * immediately, because their data may be overwritten.
    */
   returnBuffers(first: number, last: number): void {
     for (let index = Math.max(first, this.firstIndex); index <= Math.min(last, this.lastIndex); index++) {

@@ -70,8 +70,11 @@ export class Outbox {
     this.#hasSourceUntilMs = this.#options.clock.monotonicMs() + sourceActiveMs;
   }
 
+  /** Queues a message for the next `flush`. Of the acknowledgements that can wait, only the latest is kept. */
   enqueue(message: Message): void {
     if (message.type === MessageType.appendResponse && !message.reject) {
+      // While a follower supplies the entries, no commit waits for this learner. Delay the acknowledgement, and mark it
+      // so that the leader does not send the same entries.
       if (this.#options.clock.monotonicMs() < this.#hasSourceUntilMs) {
         this.#delayedAck = { ...message, context: fromSourceContext };
         return;

@@ -5,6 +5,7 @@ import { announcementLifetimeTimeouts, gracePeriodMs, type MonotonicClock } from
 /** Followers may take this many times as long as the leader to apply an entry. */
 const followerSlowdownFactor = 3;
 
+/** Long-running work that this leader has announced. */
 interface Work {
   readonly term: number;
   /** When the announced work started blocking the event loop. Undefined once a turn has ended. */
@@ -18,7 +19,10 @@ interface Work {
   lastIndex: number;
 }
 
-/** Announces this leader's long-running work to its followers. `busy.ts` describes the messages. */
+/**
+ * Announces this leader's long-running work to its followers, so that they do not campaign. `busy.ts` describes the
+ * messages. Also decides how long the leader keeps its role without hearing from them.
+ */
 export class BusyAnnouncer {
   readonly #clock: MonotonicClock;
   readonly #electionTimeoutMs: number;

@@ -28,15 +28,17 @@ const changeTypes = {
 
 /**
  * Whether the change results in exactly two voters. Such a change needs a joint configuration if the cluster has a
- * witness, an external tiebreaker that lets one of two voters continue alone. The reason is that the old quorum can
- * still commit some later entries, which one of the two may be missing. The joint configuration ends after those.
+ * witness, an external tiebreaker that lets one of two voters continue alone.
+ *
+ * Until the change takes effect, the old quorum can still commit later entries, which one of the two voters may be
+ * missing. The joint configuration ends only after those entries.
  */
 export function resultsInTwoVoters({ type, id }: MembershipChange, { voters }: ConfState): boolean {
   if (type === 'promote') return voters.length === 1;
   return type !== 'update' && voters.length === 3 && voters.includes(id);
 }
 
-/** Converts the change to the core's representation. */
+/** Converts the change to the core's representation. With `isJoint`, it passes through a joint configuration. */
 export function toConfChange(change: MembershipChange, isJoint: boolean = false): ConfChangeV2 {
   const changes = [{ type: changeTypes[change.type], nodeId: change.id }];
   return {

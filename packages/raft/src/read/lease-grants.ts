@@ -68,7 +68,10 @@ export class LeaseGrants {
     this.#options = options;
   }
 
-  /** Grants or denies the lease requested in a ReadIndex message. Returns the message to pass to the core. */
+  /**
+   * Grants or denies the lease requested in a ReadIndex message. Returns the message to pass to the core, without the
+   * lease request if it was denied. A grant makes commits wait for the requester and withholds this node's vote.
+   */
   handleRequest(request: Message): Message {
     const { clock, core, promise, maxMs } = this.#options;
     // A lease request reuses two fields: `logTerm` is the requester's term, and `index` is the length of the lease.

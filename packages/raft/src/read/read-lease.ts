@@ -83,7 +83,7 @@ export class ReadLease {
   #renouncedTerm = 0;
   /** Entries are counted until this time, by which all requested leases will have expired. */
   #countsUntilMs = Number.NEGATIVE_INFINITY;
-  /** The counted entries that have not been applied yet, in log order. */
+  /** The counted entries that have not been applied yet, in log order. `end` stops counting an entry. */
   readonly #countedEntries: { readonly index: number; readonly end: () => void }[] = [];
   /** Entries up to this index might not have been counted, so a lease cannot open until they are applied. */
   #lastUncountedIndex = 0;
@@ -113,7 +113,10 @@ export class ReadLease {
     startRound();
   }
 
-  /** Called when a ReadIndex round starts. Returns the lease length to request, in milliseconds, or 0 for no lease. */
+  /**
+   * Records a lease request for the ReadIndex round `context`, if `renew` asked for one, and starts counting entries.
+   * Returns the lease length to request, in milliseconds, or 0 for no lease.
+   */
   beginRequest(context: number): number {
     if (!this.#isRenewalPending) return 0;
     this.#isRenewalPending = false;
@@ -159,7 +162,7 @@ export class ReadLease {
     while (count < countedEntries.length && countedEntries[count]!.index <= applied) countedEntries[count++]!.end();
     if (count > 0) countedEntries.splice(0, count);
     if (this.#requests.length === 0) return;
-    // The log may have been truncated since `#lastUncountedIndex` was set.
+    // Keep the lease closed until all uncounted entries are applied. The log may now end before the last of them.
     if (applied < Math.min(this.#lastUncountedIndex, this.#options.core().lastIndex)) return;
     const newestReady = this.#requests.findLastIndex(({ index }) => index !== undefined && index <= applied);
     if (newestReady < 0) return;

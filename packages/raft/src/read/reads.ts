@@ -139,7 +139,7 @@ export class ReadBarriers {
     this.#reject(waiters, error);
   }
 
-  /** Handles the core's confirmation of a round. */
+  /** Handles the core's confirmation of the round `context`. Its reads then wait until `index` is applied. */
   onReadState(index: number, context: number): void {
     const round = this.#rounds.get(context);
     if (round === undefined) return;

@@ -32,7 +32,7 @@ const horizonMs = 10_000;
  */
 const maxThrottledSnapshots = 3;
 const installWindowMs = 600_000;
-/** The granularity with which a follower's backlog is measured. */
+/** The number of bytes between two samples in `#marks`, and so the precision of a follower's measured backlog. */
 const markBytes = 16_384;
 /** The fraction of the budget that may be written after a transfer before the follower must make progress. */
 const initialCreditFraction = 1 / 8;
@@ -122,7 +122,8 @@ export class CatchUp {
     const budgetBytes = this.#options.budgetBytes();
     for (const [id, { totalBytesAtIndex, throttleAboveBytes }] of this.#followers) {
       const remainingBytes = budgetBytes - (this.#totalBytes - totalBytesAtIndex);
-      // Give up at twice the budget. In a transfer, each write beyond half of it adds a pause (see `horizonMs`).
+      // Give up once the backlog exceeds twice the budget. During a transfer, once the backlog exceeds half of the
+      // budget, each write extends the pause (see `horizonMs`).
       if (remainingBytes < -budgetBytes) this.#giveUp(id, nowMs);
       else if (throttleAboveBytes === undefined && remainingBytes < budgetBytes / 2)
         this.#pausedUntilMs = Math.max(this.#pausedUntilMs, nowMs) + (horizonMs * bytes) / Math.max(1, remainingBytes);

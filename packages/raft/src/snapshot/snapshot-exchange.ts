@@ -123,8 +123,8 @@ export class SnapshotExchange {
       return;
     }
     const refusedAtMs = this.#refusedAtMs.get(to) ?? Number.NEGATIVE_INFINITY;
-    const hasRefused = !requested && this.#options.clock.monotonicMs() - refusedAtMs < this.#options.resendMs;
-    if (!this.canSend || this.#isStopped || hasRefused) {
+    const refusedRecently = !requested && this.#options.clock.monotonicMs() - refusedAtMs < this.#options.resendMs;
+    if (!this.canSend || this.#isStopped || refusedRecently) {
       this.#options.reportToCore(to, /* ok */ false);
       return;
     }
@@ -151,7 +151,7 @@ export class SnapshotExchange {
         if (ok) this.#options.onSent(to, metadata, stateBytes);
         else if (stateBytes > 0)
           this.#options.logger.warn({ to, index: metadata.index }, 'failed to deliver a snapshot');
-        // Most likely, the node is receiving a snapshot from another node.
+        // No data was sent, most likely because the node is receiving another node's snapshot. That needs no warning.
         else this.#options.logger.debug({ to, index: metadata.index }, 'the receiver rejected a snapshot');
         if (!requested) this.#options.reportToCore(to, ok);
       },

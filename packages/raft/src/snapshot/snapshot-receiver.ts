@@ -61,6 +61,10 @@ export class SnapshotReceiver {
     else this.#onBegin(from, piece);
   }
 
+  /**
+   * Accepts or refuses a new transfer. It displaces the current transfer only if both have the same sender, or if the
+   * current sender has gone silent.
+   */
   #onBegin(from: NodeId, piece: Begin): void {
     const incoming = this.#incoming;
     const decision = this.#options.decide(from, piece);

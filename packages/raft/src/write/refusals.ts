@@ -41,6 +41,7 @@ export function validateSuccessor(status: Status, target: NodeId, isExplicit: bo
   return new RaftError('disk-full', message, { full, silent });
 }
 
+/** Describes which nodes have a `full` disk, and which are `silent` (not responding). */
 function noSpaceMessage(self: NodeId, full: readonly NodeId[], silent: readonly NodeId[]): string {
   const nodes = full.map((node) => (node === self ? 'this node' : `node ${node}`)).join(' and ');
   const unreachable = silent.length === 0 ? '' : `, and ${silent.join(' and ')} cannot be reached`;

@@ -38,8 +38,8 @@ export class ApplicationLink {
     context.resp.onMainThreadRequired = (isRequired) => {
       this.#numbers.store(SharedIndex.needsAll, Number(isRequired));
     };
-    // A promoted standby is a new node with a new store, so it takes over the port. The old lease has ended
-    // permanently.
+    // Take over the port from any earlier link, as when a promoted standby replaces the node and its store. The old
+    // store's lease has ended permanently, so the application no longer reads from it.
     const { port } = context;
     if (!links.has(port)) ApplicationLink.#listen(port);
     links.set(port, this);

@@ -15,7 +15,7 @@ class PostponedError extends Error {
 
 /**
  * Reserves memory for one response from the budget that all clients share. Responses of up to `smallBytes` need no
- * reservation.
+ * reservation. Also postpones a large read until memory is available and the event loop turn has time left.
  */
 export class ResponseReservation {
   /** The connection's part of the budget. Its other responses use the same share. */

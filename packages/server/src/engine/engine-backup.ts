@@ -155,7 +155,8 @@ export class EngineBackup {
       listReply = await this.#link.read(undefined, ['FUNCTION', 'LIST', 'WITHCODE']);
     } catch (error) {
       const { cause } = error as Error;
-      // If the engine forbids or lacks this command, this node's clients cannot have functions.
+      // Continue without functions only if the engine forbids or lacks this command, because this node's clients then
+      // cannot have created any.
       if (!(cause instanceof EngineError) || !/^(NOPERM|ERR unknown command)/.test(cause.message)) throw error;
       this.#logger.info(
         { reason: cause.message },

@@ -88,7 +88,8 @@ async function scanNode(
 }
 
 /**
- * A scan position. If the engine returns more keys there than fit in a page, `returned` marks those already returned.
+ * A scan position. The engine can return more keys at one position than fit in a page. `returned` then holds the
+ * fingerprints of the keys that earlier pages contained.
  */
 interface ScanPosition {
   readonly engineCursor: string;

@@ -72,7 +72,7 @@ export class EngineRestore {
       maxValueBytes,
       nowMs: () => clock.wallMs(),
       hasOwnClock: true,
-      // The engine does not report which keys it has evicted.
+      // The engine does not report which keys it has evicted, so this stand-in store reports every key as present.
       waitForStore: async () => ({ has: () => true, get: () => undefined, stats: () => new Store().stats() }),
     }).run(this.#snapshot, /* replace */ false);
     const { restored, expired, skipped } = this.#counts;

@@ -42,13 +42,14 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
     });
   }
 
-  /** Closes the main thread's end, after sending it the client's `last` bytes. */
-  close(last?: Uint8Array): void {
-    if (last) this.send(last);
+  /** Closes the main thread's end, after sending it `lastBytes` from the client. */
+  close(lastBytes?: Uint8Array): void {
+    if (lastBytes) this.send(lastBytes);
     this.#link.send(['close', this.id]);
     this.#link.forget(this.id);
   }
 
+  /** Whether the flow control window is full, so that the client must be paused until `onDrain` is called. */
   get isFull(): boolean {
     return this.#unacknowledgedBytes >= windowBytes;
   }

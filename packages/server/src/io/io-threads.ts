@@ -29,8 +29,9 @@ export interface IoThreadsOptions
 }
 
 /**
- * Manages a node's I/O threads and their counters. Each thread binds the port itself, and the kernel distributes
- * incoming connections among them.
+ * Starts a node's I/O threads, replaces any that fail, and collects their counters. It also publishes the state that
+ * they read from shared memory, and passes the connections that they relay to the protocol servers. Each thread binds
+ * the port itself, and the kernel distributes incoming connections among them.
  */
 export class IoThreads implements ClientPort {
   readonly #options: IoThreadsOptions;

@@ -47,7 +47,10 @@ export class ValuesTooLargeError extends Error {
   }
 }
 
-/** The I/O thread's end of the channel to the main thread. */
+/**
+ * The I/O thread's end of the channel to the main thread. It batches each turn's writes and read barriers, matches
+ * responses to requests, and routes messages to relayed connections and calls.
+ */
 export class MainLink {
   readonly #outbox: Outbox<ToMain>;
   readonly #targets = new Map<number, RelayTarget>();

@@ -47,7 +47,10 @@ export class ThreadCache implements CommandHandler {
     this.#viewLeased = options.lease.guard((key) => options.reader.view(key), this.#maxLogTimeMs);
   }
 
-  /** Like `ReplicaReader.views`. Returns undefined if the main thread must do the read. */
+  /**
+   * Returns a function that finds values without copying them, or a promise for it if the read must wait for a barrier,
+   * which this call requests. Returns undefined if the main thread must do the read.
+   */
   views(level: ReadLevel = this.#options.readConsistency): FindView | Promise<FindView> | undefined {
     if (level === ReadLevel.local) return this.#options.state.hasData ? this.#view : undefined;
     if (level === ReadLevel.lease && this.#options.lease.checkOpen()) return this.#viewLeased;

@@ -42,7 +42,10 @@ export interface ThreadHandleOptions {
   readonly logger: Logger;
 }
 
-/** The main thread's end of one I/O thread. */
+/**
+ * The main thread's end of one I/O thread. It starts the worker, runs the writes, reads and read barriers that the
+ * thread requests, and serves the connections and gRPC calls that the thread relays.
+ */
 export class ThreadHandle {
   readonly #options: ThreadHandleOptions;
   readonly #worker: Worker;

@@ -36,7 +36,7 @@ import { ThreadSlowLog } from './thread-slow-log.js';
 
 /** The interval between statistics reports to the main thread, in milliseconds. */
 const reportIntervalMs = 250;
-/** Interval at which incomplete commands are forwarded to the main thread. */
+/** Interval at which incomplete Redis commands are forwarded to the main thread, in milliseconds. */
 const forwardIncompleteMs = 1_000;
 
 /** The server inside an I/O thread. It either serves a client connection itself or relays it to the main thread. */

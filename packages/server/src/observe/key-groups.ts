@@ -66,6 +66,7 @@ export async function groupKeys(getStore: () => GroupedStore, maxKeys: number = 
   let largeKeyBytes = 0;
   let typicalBytes = 0;
   let cursor = 0;
+  /** Scans one page. Counts all of its keys while sampling, and only the large keys during the search that follows. */
   const tallyNextPage = async (keysToCount: 'all' | 'large'): Promise<void> => {
     const isSampling = keysToCount === 'all';
     const store = getStore();
@@ -90,14 +91,14 @@ export async function groupKeys(getStore: () => GroupedStore, maxKeys: number = 
   const keys = isSample ? entries : sampledKeys;
   const missedBytes = (): number => Math.round(liveBytes - largeKeyBytes - (typicalBytes * keys) / sampledKeys);
   // Search for large keys if the sample fails to explain more than 5% of the memory.
-  const isUnexplained = (): boolean => isSample && missedBytes() > liveBytes / 20;
+  const hasUnexplainedMemory = (): boolean => isSample && missedBytes() > liveBytes / 20;
   let searchedKeys = 0;
-  while (cursor !== 0 && searchedKeys < maxSearchedKeys && isUnexplained()) {
+  while (cursor !== 0 && searchedKeys < maxSearchedKeys && hasUnexplainedMemory()) {
     await tallyNextPage('large');
     searchedKeys += pageKeys;
   }
   const groups = largestGroups([...tallies.values()], keys / sampledKeys, keys, liveBytes);
-  const unexplainedBytes = isUnexplained() ? missedBytes() : 0;
+  const unexplainedBytes = hasUnexplainedMemory() ? missedBytes() : 0;
   return { groups, isSample, sampledKeys, keys, bytes: liveBytes, unexplainedBytes };
 }
 

@@ -63,6 +63,8 @@ export interface RequestDetails {
 /**
  * Client request statistics: durations by protocol and verb, errors by code, hits and misses. Stored as plain numbers,
  * because the metrics are only read every few seconds and must not slow down requests. `metrics.ts` formats them.
+ *
+ * Each recorded request is also passed to the slow log, the key access counts, the debug log and tracing.
  */
 export class RequestMetrics {
   readonly boundsSeconds: readonly number[] = requestBoundsSeconds;
@@ -73,6 +75,7 @@ export class RequestMetrics {
   readonly #tracing: Tracing | undefined;
   /** Set if every request is logged. */
   readonly #debugLogger: Logger | undefined;
+  /** Whether each Redis command reads or writes, by command name. */
   readonly #redisEffects = new Map<string, 'read' | 'write'>();
   /** Cleared after the first warning about a large value, so that it is logged only once. */
   #largeValueLogger: Logger | undefined;
@@ -87,7 +90,7 @@ export class RequestMetrics {
    * How often acknowledged writes may have been lost, and the latest time. Survives the replacement of a standby node.
    */
   writeLosses: { readonly count: number; readonly lastAtMs: number } = { count: 0, lastAtMs: 0 };
-  /** Counts the reads from accelerated clients, by the thread that served them. */
+  /** Counts the reads from clients passed to `accelerate()`, by the thread that served them. */
   readonly accelerated: Record<'application' | 'node', number> = { application: 0, node: 0 };
 
   /** `debug` is a logger that writes debug lines. Without it, requests have no IDs. */

@@ -23,7 +23,8 @@ export function isReady(
   if (raft === undefined || isStopping || !raft.isReadable || raft.leader === undefined) return false;
   if (!wasReady && raft.appliedIndex < raft.commitIndex) return false;
   const { voters, learners, votersOutgoing } = raft.confState;
-  // Until the end of a joint configuration, the backup cannot vote in place of this node.
+  // A new node is not ready during a joint configuration. Until that ends, the backup, which breaks ties between two
+  // voters, cannot vote in place of this node.
   if (!wasReady && votersOutgoing.length > 0) return false;
   return voters.includes(raft.id) || (learners.includes(raft.id) && (wasReady || !isNeededAsVoter()));
 }

@@ -294,13 +294,13 @@ function validateDotenv({ variables: parsed, lines }: Dotenv): Record<string, st
 
 /**
  * Throws for a line that does not match `linePattern` and for a setting that occurs twice. The pattern captures the
- * key. The error does not quote the line, because it can contain a secret.
+ * key. `expectedForm` describes a valid line. The error does not quote the line, because it can contain a secret.
  */
-function checkLines(lines: readonly string[], linePattern: RegExp, form: string): void {
+function checkLines(lines: readonly string[], linePattern: RegExp, expectedForm: string): void {
   const keys = new Set<string>();
   lines.forEach((line, i) => {
     const match = linePattern.exec(line);
-    if (!match) throw new TypeError(`line ${i + 1} is not ${form}`);
+    if (!match) throw new TypeError(`line ${i + 1} is not ${expectedForm}`);
     const key = match[1]?.trim();
     if (key === undefined || !settingOf(key)) return;
     if (keys.has(key)) throw new TypeError(`line ${i + 1}: the key ${JSON.stringify(key)} occurs twice`);

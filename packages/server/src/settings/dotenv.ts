@@ -111,7 +111,8 @@ function parseStatements(content: string): Statement[] {
 
 /** Whether `line` is a label such as `Cache:` above the assignment `next`. */
 function isHeadingOf(line: string, next: string): boolean {
-  // Because of its padding, a secret in Base64 looks like an assignment.
+  // A setting's value may be on the next line. A Base64 secret there looks like an assignment because of its `=`
+  // padding, but does not make this line a heading.
   const isNextLineValue = hasPrefix(line) && !hasPrefix(next) && /^\s*[\w-]+==?\s*$/.test(next);
   return !isNextLineValue && /^\s*(?:export\s+)?[\w.-]+:$/.test(line) && assignment.test(next);
 }

@@ -30,15 +30,18 @@ export function interpolate(template: string, variables: Variables, needsBraces:
   const missing: Interpolated['missing'][number][] = [];
   let steps = 0;
 
-  /** `parents` are the variables of the file whose values are being expanded. */
-  function expand(text: string, parents: readonly string[], requiresBraces: boolean): string {
+  /**
+   * `parents` are the variables of the file whose values are being expanded. `isBareNameLiteral` is like `needsBraces`,
+   * but is also set within a single-quoted value.
+   */
+  function expand(text: string, parents: readonly string[], isBareNameLiteral: boolean): string {
     // Matches `$$`, `$NAME`, `${NAME}`, or `${NAME` followed by an optional colon and an operator.
     const placeholderStart = /\$(?:\$|([a-z_]\w*)|\{(\w+)(?:\}|(:?)([-?+])))/iy;
     let result = '';
     let at = 0;
     while (at < text.length && steps < maxSteps && result.length < maxLength) {
       placeholderStart.lastIndex = at;
-      const mayBePlaceholder = !requiresBraces || text[at + 1] === '{';
+      const mayBePlaceholder = !isBareNameLiteral || text[at + 1] === '{';
       const match = mayBePlaceholder ? placeholderStart.exec(text) : null;
       const [head, bareName, bracedName, colon, operator] = match ?? [];
       const name = bracedName ?? bareName;
@@ -52,7 +55,7 @@ export function interpolate(template: string, variables: Variables, needsBraces:
       if (end === undefined) break;
       steps++;
       const found = lookUp(name, parents);
-      const argument = (): string => expand(text.slice(at + head.length, end - 1), parents, requiresBraces);
+      const argument = (): string => expand(text.slice(at + head.length, end - 1), parents, isBareNameLiteral);
       // With a colon, an empty variable counts as unset.
       const value = applyOperator(colon && found === '' ? undefined : found, operator, argument);
       if (value === undefined) missing.push({ name, isRequired: operator === '?' });
@@ -65,8 +68,8 @@ export function interpolate(template: string, variables: Variables, needsBraces:
   /** Returns a variable's expanded value. A variable that refers to itself, even indirectly, counts as unset. */
   function lookUp(name: string, parents: readonly string[]): string | undefined {
     const text = parents.includes(name) ? undefined : file.get(name);
-    const requiresBraces = needsBraces || variables.quoted?.has(name) === true;
-    return environment.get(name) ?? (text && expand(text, [...parents, name], requiresBraces));
+    const isBareNameLiteral = needsBraces || variables.quoted?.has(name) === true;
+    return environment.get(name) ?? (text && expand(text, [...parents, name], isBareNameLiteral));
   }
 
   return { text: expand(template, [], needsBraces), missing };

@@ -24,17 +24,20 @@ type Optional = Extract<
 type FilledOptions = Required<Omit<ServerOptions, 'advertise' | 'serfRpc' | Optional>> & Pick<ServerOptions, Optional>;
 
 export interface ResolvedOptions extends Omit<FilledOptions, 'addr' | 'join'> {
-  /** These credentials are documented in `ServerContext`. */
+  /** A full-access token that clients must send, used instead of `authTokenFile`. */
   readonly token?: string | undefined;
+  /** Additional tokens to accept while `token` is being rotated. */
   readonly otherTokens?: readonly string[];
+  /** Additional Serf keys to accept while `encrypt` is being rotated. */
   readonly otherKeys?: readonly string[];
+  /** Whether log syncing is disabled, because `dataDir` will never be reopened after the machine stops. */
   readonly isForOneBoot?: boolean;
   /** The limits that were set explicitly. They are needed to warn if an existing cluster has different limits. */
   readonly asked: { readonly [Bound in 'maxBytes' | 'eviction']: ServerOptions[Bound] | undefined } & Pick<
     ServerOptions,
     'slowRequestMs'
   >;
-  /** See `ServerContext`. */
+  /** Whether changes to `maxBytes` or `eviction` apply to an existing cluster. */
   readonly followsOptions?: boolean;
   readonly advertise: { readonly host: string; readonly port: number | undefined } | undefined;
   readonly serfRpc: Address | undefined;

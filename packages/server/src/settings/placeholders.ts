@@ -110,6 +110,8 @@ function expandText(rawValue: string, expansion: Expansion): string {
   if (missing[0]) fault = `the variable ${missing[0].name} is not set`;
   else if (text.includes('${')) fault = expansionAdvice(value);
 
+  // Check whether the literal text, or its expansion by version 0.7.0, names an existing path or the stored node name.
+  // If so, keep that value, because a different one would abandon the data or identity.
   const valueInUse = [rawValue, withHome(legacyText)].find((candidate) =>
     isLocation ? exists(candidate) : variable === 'DCACHE_ID' && candidate === deployment.nodeName,
   );
@@ -160,6 +162,7 @@ function expandSecret(rawValue: string, expansion: Expansion): string {
     warn(`is used literally: ${fault}`);
     return legacyText;
   }
+  // Other members may or may not use the old expansion. Warn, or fail if a mismatched secret would lose the data.
   if (mayBeInUse && legacyText !== text && deployment.age === 'unknown') {
     const ambiguity = `has a placeholder that version 0.7.0 used literally; to join instances started with that version, set ${variable} to the literal text in the environment. Otherwise write a plain \${NAME}`;
     if (deployment.dependsOnPeers && variable === 'DCACHE_SECRET') throw createError(ambiguity);

@@ -135,6 +135,7 @@ export class SoloCache implements RespCache, RequestTarget {
     for (const run of this.#pendingTasks.splice(0)) run();
   }
 
+  /** Returns the command unchanged, because the test server has no default TTL. */
   withDefaults(command: Command): Command {
     return command;
   }

@@ -21,7 +21,7 @@ export function createGrpcServer(
     ...(resources ? { requests: resources.requests, answers: resources.responses } : {}),
     ...(authorize ? { authorize: createTokenCheck(authorize) } : {}),
     onFailure: (error, path) => {
-      // A client splits a batch that is too large, so no value is lost.
+      // Warn about an oversized value, but not about an oversized batch, which the client splits and sends again.
       if (error.fault === 'too-large' && path !== cacheServiceV1.batch.path)
         metrics?.noteLargeValue('grpc', `${error.details}${valueLimitName()}`);
       return withErrorTrailers(error, path);

@@ -16,6 +16,7 @@ interface Subscription {
   readonly onMessage: OnMessage;
 }
 
+/** A pub/sub connection to one engine server. */
 interface Subscriber {
   readonly connection: EngineConnection;
   /** The subscriptions sent on this connection, each with a promise that resolves when it is confirmed. */
@@ -71,7 +72,7 @@ export class EngineListener {
           throw error;
         }
       }
-      // The channel's slot has moved to another server.
+      // The channel's slot has moved, so find its new server before the next attempt.
       await this.#client.discover();
       await pause(this.#clock, retryDelayMs, this.#client.connectionOptions.signal);
     }
@@ -169,7 +170,8 @@ export class EngineListener {
       );
       return true;
     }
-    // The engine sends an unsolicited `sunsubscribe` when a slot moves.
+    // The engine sends an unsolicited `sunsubscribe` when a slot moves, so subscribe again on the new server. If the
+    // subscription is no longer in `requested`, this is the reply to our own `sunsubscribe` instead.
     const isMoved = requested.delete(`ssubscribe ${name}`);
     if (isMoved) void this.#client.discover().then(() => this.repair());
     return isMoved;

@@ -4,7 +4,7 @@ import { Lane } from './lane.js';
 import { LanePool } from './lane-pool.js';
 import { ReplicatedLane } from './replicated-lane.js';
 
-/** A server's connections for one `LaneKind`. Each is opened on demand. */
+/** A server's connections (lanes) for one database and protocol version. Each is opened on demand. */
 interface Lanes {
   /** Carries requests that need no confirmation from replicas. */
   readonly data: Lane;

@@ -46,8 +46,8 @@ export async function fetchTopology(node: EngineNode, nodeAt: NodeAt): Promise<T
     const replicas = roleDetails.length > 0 ? [{ host: textOf(roleDetails[0]), port: Number(roleDetails[1]) }] : [];
     return { isCluster: false, primaries: [], owners: [], replicas, rank: replicaRank };
   }
-  const [offset = 0, followers = []] = roleDetails;
-  const replicas = (followers as readonly (readonly EngineReply[])[]).map(([host, port]) => ({
+  const [offset = 0, replicaDetails = []] = roleDetails;
+  const replicas = (replicaDetails as readonly (readonly EngineReply[])[]).map(([host, port]) => ({
     host: textOf(host),
     port: Number(textOf(port)),
   }));
