@@ -20,17 +20,23 @@ export function parseEngine(text: string): EngineAddress {
       '--engine must be redis://host:port, or rediss:// for TLS; separate cluster nodes with commas, and put ' +
         'credentials before the first host, as in redis://user:password@host:port',
     );
-  if (login !== undefined && !/^([^%]|%[\da-f]{2})*$/i.test(login))
-    throw new TypeError(
-      '--engine: the user and password must be percent-encoded; write % as %25, : as %3A and @ as %40',
-    );
   // Credentials without a colon are only a password.
   const colon = login?.indexOf(':') ?? -1;
   const [username, password] = login === undefined ? [] : [login.slice(0, Math.max(0, colon)), login.slice(colon + 1)];
   return {
     nodes: nodes as Address[],
     isTls: scheme === 'rediss',
-    username: username ? decodeURIComponent(username) : undefined,
-    password: password === undefined ? undefined : decodeURIComponent(password),
+    username: username ? decodeCredential(username) : undefined,
+    password: password === undefined ? undefined : decodeCredential(password),
   };
+}
+
+function decodeCredential(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    throw new TypeError(
+      '--engine: the user and password must be percent-encoded; write % as %25, : as %3A and @ as %40',
+    );
+  }
 }
