@@ -51,6 +51,7 @@ export async function claim(archive: Archive, options: ClaimOptions): Promise<He
   let head = await follow();
   /** The writer that was asked, and when. */
   let request: { readonly writer: string | undefined; readonly atMs: number } | undefined;
+  /** The last content of the writer's heartbeat object, which changes as long as the writer is alive. */
   let heartbeat: string | undefined;
   let silentMs = 0;
   for (;;) {

@@ -7,7 +7,7 @@ const blockCount = 32;
 /** The number of dropped blocks to keep for reuse. Allocating a block costs far more than filling it. */
 const maxSpareBlocks = 6;
 
-/** An applied entry, or a snapshot. Only a snapshot has a hash. */
+/** The position of an applied entry or a snapshot. `stampMs` is its log time. Only a snapshot has a state hash. */
 type EntryPosition = Pick<Position, 'index' | 'stampMs'> & Partial<Pick<Position, 'hash'>>;
 
 /** Entries in the format of a record. */

@@ -34,8 +34,8 @@ export class Replay {
   readonly #options: ReplayOptions;
   readonly #untilMs: number;
   #hasReachedTargetTime = false;
-  /** The names of the snapshots that existed when the replay began. */
-  #initialCheckpoints = '';
+  /** The comma-separated names of the snapshots that existed when the replay began. */
+  #initialCheckpointNames = '';
 
   constructor(archive: Archive, machine: CacheStateMachine, options: ReplayOptions = {}) {
     this.#archive = archive;
@@ -57,7 +57,7 @@ export class Replay {
     } catch (error) {
       if (!isDamage(error)) throw error;
       // Start over if the snapshots have changed, because the writer may have pruned or repaired the backup.
-      if (namesOf(await this.#archive.checkpoints()) !== this.#initialCheckpoints) {
+      if (namesOf(await this.#archive.checkpoints()) !== this.#initialCheckpointNames) {
         this.head = undefined;
         return this.run();
       }
@@ -72,7 +72,7 @@ export class Replay {
   /** Restores the latest snapshot that is intact. */
   async #restoreLatestSnapshot(): Promise<void> {
     const checkpoints = await this.#archive.checkpoints();
-    this.#initialCheckpoints = namesOf(checkpoints);
+    this.#initialCheckpointNames = namesOf(checkpoints);
     const candidates = checkpoints.filter(({ timeMs }) => timeMs <= this.#untilMs);
     // Sort by time, which can differ from the record order if a clock was wrong.
     if (Number.isFinite(this.#untilMs)) candidates.sort((a, b) => a.timeMs - b.timeMs);
@@ -152,6 +152,7 @@ export class Replay {
   /** Checks that the state matches what `head` declares, and makes it the last applied record. */
   #verifyAndAdvance(head: Head): void {
     const { revision, hash } = head.position;
+    // A lower revision is valid, because a record can skip revisions. `continueAfter` then skips them here too.
     if (this.#machine.store.stateHash() !== hash || this.#machine.revision > revision)
       throw new BackupError(
         'damaged',

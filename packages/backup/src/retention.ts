@@ -37,7 +37,7 @@ export async function prune(archive: Archive, head: Head, retention: RetentionOp
     if (checkpoint.sequence > head.sequence || retention.damaged?.has(checkpoint.id)) continue;
     if (ageOf(checkpoint, moments, retention).provenMs < retention.retentionMs) continue;
     try {
-      // The first snapshot needs no check, because only leftovers precede it.
+      // The first snapshot needs no check, because no older snapshot would be deleted.
       if (at > 0) await checkSnapshot(archive, checkpoints, at);
       return await deleteBefore(archive, checkpoints, at);
     } catch (error) {
@@ -54,22 +54,22 @@ export async function prune(archive: Archive, head: Head, retention: RetentionOp
 /**
  * Computes a snapshot's proven age, which excludes the longest gap in the timeline that the caller has not observed
  * itself. A clock that is a month ahead looks like a month of downtime. If that gap counted, such an instance would
- * delete the whole history at startup. `gapAfter` is the index of the moment at which that gap starts.
+ * delete the whole history at startup. `gapStartIndex` is the index of the moment at which that gap starts.
  */
 function ageOf({ sequence }: Moment, moments: readonly Moment[], { nowMs, uptimeMs, isFull }: RetentionOptions) {
   let laterMs = nowMs;
-  let sumMs = 0;
-  let longestGap = { gapMs: 0, after: moments.length };
+  let totalMs = 0;
+  let longestGap = { gapMs: 0, startIndex: moments.length };
   for (let at = moments.length - 1; at >= 0 && moments[at]!.sequence >= sequence; at--) {
     const { timeMs } = moments[at]!;
-    sumMs += Math.max(0, laterMs - timeMs);
+    totalMs += Math.max(0, laterMs - timeMs);
     // The caller has observed the time since it started. A gap that ends in the future is unproven as a whole.
     const gapEndMs = laterMs > nowMs ? laterMs : Math.min(laterMs, nowMs - uptimeMs);
     const gapMs = gapEndMs - timeMs;
-    if (gapMs > longestGap.gapMs) longestGap = { gapMs, after: at };
+    if (gapMs > longestGap.gapMs) longestGap = { gapMs, startIndex: at };
     laterMs = timeMs;
   }
-  return { provenMs: isFull ? sumMs : sumMs - longestGap.gapMs, gapAfter: longestGap.after };
+  return { provenMs: isFull ? totalMs : totalMs - longestGap.gapMs, gapStartIndex: longestGap.startIndex };
 }
 
 /**
@@ -88,8 +88,8 @@ async function collectMoments(
   const expiredCheckpoint = checkpoints.slice(1).findLast(({ timeMs }) => nowMs - timeMs >= retentionMs);
   if (!expiredCheckpoint) return moments;
   for (let samplesLeft = maxSamples; samplesLeft > 0; samplesLeft--) {
-    const { provenMs, gapAfter } = ageOf(expiredCheckpoint, moments, retention);
-    const [from, to] = moments.slice(gapAfter);
+    const { provenMs, gapStartIndex } = ageOf(expiredCheckpoint, moments, retention);
+    const [from, to] = moments.slice(gapStartIndex);
     if (provenMs >= retentionMs || !from || !to) break;
     // There is no record inside the gap.
     if (to.sequence - from.sequence < 2) break;
@@ -97,14 +97,14 @@ async function collectMoments(
     if (to.timeMs - from.timeMs < retentionMs / 8) break;
     const middle = await archive.record(Math.floor((from.sequence + to.sequence) / 2)).catch(() => undefined);
     if (!middle) break;
-    moments.splice(gapAfter + 1, 0, middle.header);
+    moments.splice(gapStartIndex + 1, 0, middle.header);
   }
   return moments;
 }
 
 /**
- * Verifies a snapshot before its predecessors are deleted. It is downloaded if it will be the only snapshot, and once
- * per day of history. Otherwise, its parts only need to exist.
+ * Verifies a snapshot before its predecessors are deleted. To limit traffic, it is downloaded only if it will be the
+ * only snapshot, or if it is from a different day than the oldest snapshot. Otherwise, its parts only need to exist.
  */
 async function checkSnapshot(archive: Archive, checkpoints: readonly Checkpoint[], at: number): Promise<void> {
   const snapshot = (await archive.read<Head>(checkpoints[at]!.name)).header.snapshot!;

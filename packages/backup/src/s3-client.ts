@@ -57,6 +57,7 @@ export class S3Client {
     for (let attempt = 0; ; attempt++) {
       let usedCredentials: Credentials | undefined;
       let problem: string;
+      // Stays 0 if there is no response.
       let status = 0;
       let isRetryable = true;
       let isFull = false;
@@ -138,7 +139,8 @@ export class S3Client {
 }
 
 /**
- * Whether to retry. 409 means that two conditional writes conflicted and neither may have won; 429 and 503 throttle.
+ * Whether an error is temporary. 409 means that two conditional writes conflicted, and that neither may have won. 429
+ * and 503 mean that the object store is throttling requests.
  */
 function isTransient(status: number, code: string | undefined): boolean {
   return [408, 409, 429].includes(status) || (status >= 500 && status !== notImplemented) || code === 'RequestTimeout';

@@ -47,6 +47,7 @@ export function withTestCleanup(storage: ObjectStorage): ObjectStorage & { endTe
     if (hasEnded) return Promise.reject(new BackupError('storage', `${storage.url}: the node is shutting down`));
     const write = { name, isDeleted: false };
     const sending = send();
+    // If the object was deleted while this write was running, the write may have recreated it.
     const bookkeeping = sending.then(async () => (write.isDeleted ? remove(name) : existingNames.add(name)));
     pendingWrites.set(
       write,

@@ -37,7 +37,9 @@ export class ClientStore {
   /** Every namespace that was ever assigned, which reveals whether several Keyv instances share this store. */
   readonly #namespaces = new Set<string | undefined>();
   #keyvInstanceCount = 0;
-  /** Whether keys arrive without their namespace, as with `useKeyPrefix: false`. */
+  /**
+   * Whether this store must add the namespace itself, because keys arrive without it, as with `useKeyPrefix: false`.
+   */
   #addsNamespace = false;
 
   constructor(client: Client, options: ClientStoreOptions = {}) {

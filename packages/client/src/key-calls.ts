@@ -132,6 +132,7 @@ export class KeyCalls {
     const method = keys.length === 1 ? 'delete' : 'deleteMany';
     const toRequest = (stamp?: SessionStamp) =>
       method === 'delete' ? v1DeleteRequest(keys[0]!, undefined, stamp) : v1DeleteManyRequest(keys, stamp!);
+    // Hold the deletion back briefly, so that it can share a request with a call on the same key that follows it.
     const isFollowed = true;
     const { deleted } = await this.#scheduleWrite(
       { method, toRequest, keys, names, valueBytes: 0 },

@@ -19,6 +19,7 @@ export async function limitToThisBoot(directory: string): Promise<boolean> {
   if (mark !== undefined && fromUtf8(mark) === bootId) return true;
   // Without a mark, the directory is new, or its data was synced by a 0.4.0 worker.
   if (mark !== undefined) {
+    // The data is from an earlier boot. Remove it, but keep the lock that the caller holds.
     for (const name of await readdir(directory))
       if (name !== markFile && !name.startsWith('lock'))
         await rm(join(directory, name), { recursive: true, force: true });

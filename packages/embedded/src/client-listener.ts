@@ -22,9 +22,11 @@ const loopback = '127.0.0.1';
 const wildcards = ['0.0.0.0', '::'];
 
 /**
- * Listens on the client ports. A process keeps its automatically assigned port when another process takes over the
- * node. The process that hosts the node opens all fixed ports, including those of other processes that share its data
- * directory.
+ * Listens on the client ports, terminates TLS, and passes each connection to the function set by `routeTo`. Connections
+ * are queued while no node is available.
+ *
+ * A process keeps its automatically assigned port when another process takes over the node. The process that hosts the
+ * node opens all fixed ports, including those of other processes that share its data directory.
  */
 export class ClientListener {
   /** Keyed by the requested address, whose port may be 0. */

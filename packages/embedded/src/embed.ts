@@ -49,16 +49,17 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   readonly #started: Promise<void>;
   /** Resolves when the thread has ended, with its error if there is one. */
   readonly #ended: Promise<Error | undefined>;
-  /** Callbacks for pending requests to the worker thread, keyed by request ID. */
-  readonly #pendingRequests = new Map<number, (text: string | undefined) => void>();
+  /** Callbacks for the unanswered queries to the worker thread, keyed by query ID. */
+  readonly #pendingQueries = new Map<number, (text: string | undefined) => void>();
   /** The `Accelerator`'s port to the node. */
   readonly #toNode: MessagePort;
   readonly #acceleratorClass: typeof Accelerator | undefined;
   #accelerator: Accelerator | undefined;
-  #lastRequestId = 0;
+  #lastQueryId = 0;
   #logger: Logger = silentLogger;
   #credentials: EmbeddedOptions['backupCredentials'];
   #failure: Error | undefined;
+  /** Whether a stop was requested or the thread has exited. */
   #isStopping = false;
   #hasLostWrites = false;
 
@@ -141,7 +142,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
         void provideCredentials(this.#credentials).then((reply) => this.#thread.postMessage(reply));
         break;
       case 'response':
-        this.#pendingRequests.get(report.id)?.(report.text);
+        this.#pendingQueries.get(report.id)?.(report.text);
         break;
       case 'ended':
         this.#failure ??= unpackError(report.error);
@@ -224,19 +225,19 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     return new Routes(path, this.#config, this.port).forFetch;
   }
 
-  /** Sends a request to the worker thread. Resolves to undefined if no node responds in time. */
+  /** Sends a query to the worker thread. Resolves to undefined if no node responds in time. */
   async #sendQuery(query: NodeQuery): Promise<string | undefined> {
     if (this.#hasThreadExited) return undefined;
-    const id = ++this.#lastRequestId;
+    const id = ++this.#lastQueryId;
     let timer: NodeJS.Timeout | undefined;
     const text = await new Promise<string | undefined>((resolve) => {
-      this.#pendingRequests.set(id, resolve);
+      this.#pendingQueries.set(id, resolve);
       // Wait one more turn, because if the event loop was blocked, the timer fires before the response is read.
       timer = setTimeout(() => setImmediate(resolve, undefined), responseTimeoutMs);
       this.#thread.postMessage({ kind: 'query', id, query } satisfies ToWorker);
     });
     clearTimeout(timer);
-    this.#pendingRequests.delete(id);
+    this.#pendingQueries.delete(id);
     return text;
   }
 

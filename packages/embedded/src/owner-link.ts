@@ -68,12 +68,12 @@ export async function negotiateWith(
 ): Promise<boolean> {
   const { listen, port, host } = config;
   const messagePrefix = `process ${owner.pid} uses ${settingName('data-dir')} ${dataDir}`;
+  // `questions` is the owner file's name for the query port. Only 0.6.0 and later write both fields.
   if (!owner.options || !owner.questions)
     throw new StartError(
       'unsupported',
       `${messagePrefix} with a version before 0.6.0; stop it first, or upgrade it to 0.6.0. This version can read its data`,
     );
-  // `questions` is the owner file's name for the query port.
   const queryOwner = ownerQueryHandler(owner.questions);
   const tryQuery = (query: Parameters<typeof queryOwner>[0]) => queryOwner(query).catch(() => undefined);
   if (owner.listen !== listen)

@@ -32,7 +32,8 @@ const nodeFilePattern =
 
 /**
  * A data directory that all processes on a host can share. The process that holds its lock runs the node, and publishes
- * its address in the owner file (docs/design/embedded.md#one-node-for-each-host).
+ * its address in the owner file (docs/design/embedded.md#one-node-for-each-host). The directory also keeps the node's
+ * ID and client port across restarts.
  */
 export class SharedDirectory {
   readonly path: string;
@@ -148,6 +149,7 @@ export class SharedDirectory {
     const conflictingName = hasEmptyLock
       ? 'lock'
       : (await readdir(this.path)).find((name) => reservedNames.includes(name));
+    // If `dcache.json` exists, a node has used this directory before, so the file is the node's own.
     if (conflictingName !== undefined && !this.isTemporary && !existsSync(join(this.path, 'dcache.json')))
       throw new StartError(
         'foreign',

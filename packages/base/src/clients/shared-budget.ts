@@ -44,7 +44,7 @@ export class SharedBudget {
   readonly #clock: Clock;
   readonly #holders = new Set<Share>();
   /** Shares that are waiting for memory, oldest first. */
-  readonly #waiting = new Set<Share>();
+  readonly #waitingShares = new Set<Share>();
   /** Shares that were allowed to exceed the limit. */
   readonly #overLimit = new Set<Share>();
   #usedBytes = 0;
@@ -67,7 +67,7 @@ export class SharedBudget {
   /** Changes the limit. Clients keep what they hold. */
   resize(maxBytes: number): void {
     this.#maxBytes = maxBytes;
-    if (this.#waiting.size > 0) this.#admitSoon();
+    if (this.#waitingShares.size > 0) this.#admitSoon();
   }
 
   get usedBytes(): number {
@@ -87,7 +87,7 @@ export class SharedBudget {
     this.#usedBytes += bytes;
     if (share.bytes > 0) this.#holders.add(share);
     else this.#holders.delete(share);
-    if (bytes < 0 && this.#waiting.size > 0) this.#admitSoon();
+    if (bytes < 0 && this.#waitingShares.size > 0) this.#admitSoon();
     if (this.#usedBytes * 2 > this.#maxBytes) this.#startTicks();
   }
 
@@ -98,14 +98,14 @@ export class SharedBudget {
 
   /** Queues a share that has a pending reservation. */
   wait(share: Share): void {
-    this.#waiting.add(share);
+    this.#waitingShares.add(share);
     this.#startTicks();
     this.#admitSoon();
   }
 
   /** Removes a closed share from the queue. */
   closed(share: Share): void {
-    this.#waiting.delete(share);
+    this.#waitingShares.delete(share);
   }
 
   /** Batches changes for one millisecond, because `#admit` scans every waiting share. */
@@ -117,19 +117,23 @@ export class SharedBudget {
   #admit(): void {
     this.#cancelAdmission?.();
     this.#cancelAdmission = undefined;
+    // Once the budget is within its limit again, other shares get their turn to exceed it.
     if (this.#usedBytes <= this.#maxBytes) this.#overLimit.clear();
     // An empty share loses its permission to exceed the limit. Check this here rather than whenever a share becomes
     // empty, because a client releases the memory reserved for a reply and immediately holds it again as unread output.
     for (const share of this.#overLimit) if (share.bytes === 0) this.#overLimit.delete(share);
-    for (const share of this.#waiting) {
+    for (const share of this.#waitingShares) {
       if (this.#usedBytes >= this.#maxBytes) break;
       while (share.next && this.fits(share, share.next.bytes)) share.admit();
-      if (!share.next) this.#waiting.delete(share);
+      if (!share.next) this.#waitingShares.delete(share);
     }
-    // A request of unknown size needs room several times, and frees nothing until it is complete.
+    // Keep granting memory to the shares that may exceed the limit. A request of unknown size needs room several times,
+    // and frees nothing until it is complete.
     if (this.pausesWaiting) for (const share of this.#overLimit) this.#grantNext(share);
-    if (this.#waiting.size === 0 || this.#overLimit.size >= maxOverLimitShares) return;
-    const eligible = [...this.#waiting].filter((share) => !this.#overLimit.has(share) && this.#isMakingProgress(share));
+    if (this.#waitingShares.size === 0 || this.#overLimit.size >= maxOverLimitShares) return;
+    const eligible = [...this.#waitingShares].filter(
+      (share) => !this.#overLimit.has(share) && this.#isMakingProgress(share),
+    );
     for (const share of new Set([eligible[0], eligible.at(-1)])) {
       if (!share || this.#overLimit.size >= maxOverLimitShares) continue;
       this.#overLimit.add(share);
@@ -140,7 +144,7 @@ export class SharedBudget {
   /** Grants a share's oldest pending reservation regardless of the limit, and dequeues the share if it has no other. */
   #grantNext(share: Share): void {
     share.admit();
-    if (!share.next) this.#waiting.delete(share);
+    if (!share.next) this.#waitingShares.delete(share);
   }
 
   /** Whether a client is active enough to exceed the limit. A stalled client must not be granted more memory. */
@@ -154,7 +158,7 @@ export class SharedBudget {
 
   #tick(): void {
     this.ticks++;
-    if (this.#waiting.size > 0) this.#evictStalled();
+    if (this.#waitingShares.size > 0) this.#evictStalled();
     else if (this.#usedBytes * 2 <= this.#maxBytes) {
       this.#stopTicks?.();
       this.#stopTicks = undefined;
@@ -176,18 +180,22 @@ export class SharedBudget {
     // Retry the waiting shares before each eviction, because the previous eviction may have freed enough.
     for (const share of stalled) {
       this.#admit();
-      if (this.#waiting.size === 0) return;
+      if (this.#waitingShares.size === 0) return;
       share.evict();
     }
     this.#admit();
   }
 }
 
-/** The part of a `SharedBudget` that one client holds. */
+/**
+ * The part of a `SharedBudget` that one client holds. Reserve memory with `take`, `wait` or `hold`, and release it with
+ * `give`. Call `moved` whenever the client makes progress, or it may be evicted as stalled.
+ */
 export class Share {
   readonly #budget: SharedBudget;
   readonly #evict: () => void;
-  readonly #waiting: PendingReservation[] = [];
+  /** The reservations that are waiting for memory, oldest first. */
+  readonly #pendingReservations: PendingReservation[] = [];
   #bytes = 0;
   #isClosed = false;
   /** The tick at which the client last made progress. */
@@ -221,17 +229,17 @@ export class Share {
 
   /** This share's oldest pending reservation. */
   get next(): PendingReservation | undefined {
-    return this.#waiting[0];
+    return this.#pendingReservations[0];
   }
 
   /** Whether there is room for this number of additional bytes. */
   fits(bytes: number): boolean {
-    return this.#waiting.length === 0 && this.#budget.fits(this, bytes);
+    return this.#pendingReservations.length === 0 && this.#budget.fits(this, bytes);
   }
 
   /** Whether the given `bytes` are the only memory in use. If so, the reservation may grow to any size. */
   isOnly(bytes: number): boolean {
-    return this.#waiting.length === 0 && this.#budget.usedBytes === bytes;
+    return this.#pendingReservations.length === 0 && this.#budget.usedBytes === bytes;
   }
 
   /** Reserves memory if there is enough. Returns whether it did. */
@@ -245,7 +253,7 @@ export class Share {
   wait(bytes: number): Promise<boolean> {
     if (this.#isClosed) return Promise.resolve(false);
     return new Promise((settle) => {
-      this.#waiting.push({ bytes, settle });
+      this.#pendingReservations.push({ bytes, settle });
       this.#budget.wait(this);
     });
   }
@@ -285,18 +293,19 @@ export class Share {
     this.give(this.#bytes);
     this.#isClosed = true;
     this.#budget.closed(this);
-    for (const { settle } of this.#waiting.splice(0)) settle(false);
+    for (const { settle } of this.#pendingReservations.splice(0)) settle(false);
   }
 
   /** Grants the first waiting request. Only `SharedBudget` calls this method and `evict`. */
   admit(): void {
-    const next = this.#waiting.shift();
+    const next = this.#pendingReservations.shift();
     if (!next) return;
     this.hold(next.bytes);
     this.moved();
     next.settle(true);
   }
 
+  /** Cancels the client's work, and closes the share. */
   evict(): void {
     if (this.#isClosed) return;
     this.#evict();

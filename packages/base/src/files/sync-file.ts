@@ -4,7 +4,8 @@ import { promisify } from 'node:util';
 
 /**
  * Flushes a file or directory to the disk. Always use this instead of the handle's methods, which Yarn's Plug'n'Play
- * does not implement. They are still preferred, because `close()` waits for them before it frees the descriptor.
+ * does not implement. It tries those methods first, because `close()` waits for them before it frees the descriptor,
+ * and falls back on the descriptor functions.
  */
 export async function syncFile(file: FileHandle, method: 'sync' | 'datasync' = 'sync'): Promise<void> {
   try {

@@ -90,16 +90,17 @@ export function wordLines(text: string): WordLine[] {
  */
 export function readSecretFile(path: string, name: string, warn: (text: string) => void): string[] {
   const lines = wordLines(readTextFile(path, name));
-  // Earlier versions accepted such a file and used its comments as secrets, so the user must be warned.
-  const hasOnlySecrets = lines.every(({ words }) => words.every(isSecret));
-  const isOnlyWord = hasOnlySecrets && lines.length === 1 && lines[0]!.words.length === 1;
+  // If every word is a valid secret, earlier versions accepted the file and used its comments as secrets too. The user
+  // must then be warned that a comment no longer counts.
+  const areAllWordsValidSecrets = lines.every(({ words }) => words.every(isSecret));
+  const isOnlyWord = areAllWordsValidSecrets && lines.length === 1 && lines[0]!.words.length === 1;
   const secrets = lines.flatMap(({ number, words }) => {
     const location = `${name} line ${number}`;
     // A comment starts at a word that begins with `#` or `;`, or that has no letter or digit, such as `//`.
     const commentIndex = words.findIndex((word) => /^[#;]|^[^a-z\d]+$/i.test(word));
     if (commentIndex >= 0 && isOnlyWord)
       warn(`${location} looks like a comment, but is used as the secret because the file contains nothing else`);
-    else if (commentIndex >= 0 && hasOnlySecrets)
+    else if (commentIndex >= 0 && areAllWordsValidSecrets)
       warn(
         `${location} contains a comment, which is no longer accepted as a password; remove it, or move it to DCACHE_SECRET if it is a real secret`,
       );

@@ -62,7 +62,10 @@ export function fileError(summary: string, cause: SystemError): StartError {
   return new StartError(knownCode ?? fallbackCode, message, { cause });
 }
 
-/** Ensures that a startup error has a code. Every entry point passes its startup errors through this function. */
+/**
+ * Ensures that a startup error has one of this project's codes instead of none or a Node.js code, and may modify the
+ * error to do so. Every entry point passes its startup errors through this function.
+ */
 export function withStartCode(thrown: unknown): Error {
   const error: SystemError = thrown instanceof Error ? thrown : new Error(String(thrown));
   if (error.syscall !== undefined) return fileError('a system call failed', error);

@@ -48,6 +48,7 @@ class SharedBeat implements Beat {
     return alignToBeat(this.#nowMs(), delayMs);
   }
 
+  /** Calls `run` once, at the beat that is closest to `delayMs` from now. Returns a function that cancels the call. */
   near(delayMs: number, run: () => void): () => void {
     const beat = Math.round((this.#nowMs() + delayMs) / beatMs);
     const calls = this.#calls.get(beat) ?? new Set();

@@ -20,7 +20,9 @@ export class Pulse {
   readonly #options: PulseOptions;
   /** Cancels the next call. Undefined while stopped. */
   #cancel: (() => void) | undefined;
+  /** The number of calls since the last activity. */
   #quietCalls = 0;
+  /** Whether the next call is scheduled with the idle interval, `quietMs`. */
   #isSlow = false;
 
   constructor(options: PulseOptions) {

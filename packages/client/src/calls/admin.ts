@@ -210,7 +210,7 @@ export class Admin {
         throw new ClientError('unknown-outcome', `${cause.message}; part of the snapshot may have been restored`, {
           cause,
         });
-      // The outcome is certain, so report the failure like that of a step before a write.
+      // Nothing was restored. The call kind `prepare` reports the failure as one that changed no data.
       const reportedError = finalError(error.failure, 'prepare', /* mayBeApplied */ false, link.address);
       if (kind !== 'unknown') throw reportedError;
       throw new ClientError(reportedError.code, `${cause.message}; nothing was restored`, {

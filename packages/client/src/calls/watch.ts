@@ -133,12 +133,12 @@ export async function* watchUpdates(
         if (!(error instanceof AttemptError)) throw error;
         const { failure } = error;
         const { code } = failure.error;
-        // The position belongs to an earlier cluster, and a new cluster now uses these addresses.
+        // If a server rejects a position that was valid before, a new cluster has taken over these addresses.
         const isFromEarlierCluster = hasStarted && code === 'bad-argument';
         if (code === 'unsupported') unsupportedCount++;
-        const isUpgrading = code === 'unsupported' && unsupportedCount < maxUnsupported;
+        const mayBeUpgrading = code === 'unsupported' && unsupportedCount < maxUnsupported;
         const isTransient = hasStarted && transientCodes.has(code);
-        if (isStopped || (failure.kind === 'final' && !isFromEarlierCluster && !isUpgrading && !isTransient))
+        if (isStopped || (failure.kind === 'final' && !isFromEarlierCluster && !mayBeUpgrading && !isTransient))
           throw finalError(failure, 'read', /* mayBeApplied */ false, link!.address);
         if (isFromEarlierCluster) {
           position = '';

@@ -47,7 +47,7 @@ export interface BenchResult {
 export async function bench(
   client: Client,
   options: BenchOptions,
-  onProgress: (share: number, text: string) => void,
+  onProgress: (fraction: number, text: string) => void,
 ): Promise<BenchResult> {
   const { durationMs, clients, keys, readPercent, level, signal } = options;
   const value = new Uint8Array(options.valueBytes).fill('x'.charCodeAt(0));

@@ -48,7 +48,7 @@ function findQuorumFault(
 ): ClusterFault | undefined {
   const voters = servers.filter((server) => server.voteStatus === 'Voter').map((server) => server.id);
   if (voters.length === 0) return noMembersFault(responses);
-  const restartedNodes = findRestarted(responses);
+  const restartedNodes = findRestartedVoters(responses);
   const responsesById = new Map(responses.map((view) => [view.id, view] as const));
   const respondingVoters = voters.filter((id) => responsesById.has(id) && !restartedNodes.has(id));
   const lostVoters = voters.filter((id) => restartedNodes.has(id));
@@ -77,7 +77,7 @@ function findDiskFault(
   responses: readonly StatusReply[],
 ): ClusterFault | undefined {
   const voters = servers.filter(({ voteStatus }) => voteStatus === 'Voter');
-  const restartedNodes = findRestarted(responses);
+  const restartedNodes = findRestartedVoters(responses);
   const votersWithSpace = voters.filter(
     ({ id }) => !restartedNodes.has(id) && responses.some((view) => view.id === id && !view.isDiskFull),
   );
@@ -109,7 +109,7 @@ export function faultSeenBy(view: Pick<NodeStatus, 'id' | 'leader' | 'faultToler
  * name to its former cluster. The expected ids come from the node with the highest applied index. Older servers do not
  * report ids, in which case the result is empty.
  */
-function findRestarted(responses: readonly StatusReply[]): ReadonlyMap<string, string | undefined> {
+function findRestartedVoters(responses: readonly StatusReply[]): ReadonlyMap<string, string | undefined> {
   const withMembers = responses.filter((view) => view.servers.length > 0);
   const mostRecent = withMembers.reduce<StatusReply | undefined>(
     (best, view) => (best === undefined || view.appliedIndex > best.appliedIndex ? view : best),

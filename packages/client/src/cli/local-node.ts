@@ -36,8 +36,9 @@ export async function withLocalNode(connection: Connection, action: Action): Pro
   const destination = await resolveDestination(connection, action.kind === 'ui' ? 'ui' : 'clients', effect === 'bulk');
   const { addresses, description, ownershipError } = destination;
   if (ownershipError && (effect === 'write' || effect === 'bulk')) throw ownershipError;
-  const isImplicit = connection.isDefaultAddress || process.env['DCACHE_CLIENT_ADDR'] === addresses.join();
-  if (effect === 'bulk' && isImplicit && !connection.isJson)
+  // Before a command changes or copies many keys (`bulk`), say where it runs, unless the command line says so.
+  const isAddressImplicit = connection.isDefaultAddress || process.env['DCACHE_CLIENT_ADDR'] === addresses.join();
+  if (effect === 'bulk' && isAddressImplicit && !connection.isJson)
     printHint(`running ${action.kind} against ${addresses.join()}${description ? ` (${description})` : ''}`);
   return destination;
 }
@@ -70,6 +71,7 @@ async function resolveDestination(
   // Scripts rely on the default address, so a server there has priority.
   if (candidates.length > 0 && purpose === 'clients' && (await isListening(connection.addresses[0]!))) {
     const shell = readShellSettings(connection);
+    // A bulk command must not guess if the environment points to the embedded node, which is provably the user's.
     const isAmbiguous = isBulk && (shell.dataDir || shell.backup) && !ownershipErrorOf(candidates[0]!, connection);
     if (isAmbiguous)
       throw new ClientError(
@@ -210,12 +212,13 @@ function chooseNode(nodes: readonly RunningNode[]): RunningNode | undefined {
 /** Returns the running node that owns a data directory. Throws if there is none, or if it is too old to be queried. */
 async function findNodeIn(directory: string): Promise<RunningNode> {
   const owner = await ownerOf(directory);
+  // `options` and `questions` (the query port) are both present only in the owner files of 0.6.0 and later.
   if (owner && (!owner.options || !owner.questions))
     throw new ClientError(
       'unsupported',
       `the node in ${directory} is older than 0.6.0; give it a port, and use --addr`,
     );
-  const status = owner && !(await isCopy(directory, owner)) && (await queryStatus(owner));
+  const status = owner && !(await isCopiedDirectory(directory, owner)) && (await queryStatus(owner));
   if (status)
     return {
       ...owner,
@@ -233,7 +236,7 @@ async function findNodeIn(directory: string): Promise<RunningNode> {
 }
 
 /** Whether the directory is a copy of another data directory, so that its owner file refers to the original's node. */
-async function isCopy(directory: string, owner: Owner): Promise<boolean> {
+async function isCopiedDirectory(directory: string, owner: Owner): Promise<boolean> {
   if (isInOtherContainer(owner)) return false;
   const original = (await registeredNodes(secretFromEnv())).find(
     ({ questions }) => questions.key === owner.questions!.key,

@@ -21,7 +21,9 @@ export function assessOwnership(
   const hasOtherBackup = !!backup && !!node.backup && node.backup !== backup;
   if (isSameDirectory(node.dataDir, dataDir)) return hasOtherBackup ? 'possible' : 'proven';
   if (hasOtherBackup) return 'other';
-  // A shell in a container inherits the application's variables, but may have a different working directory.
+  // `dataDir` is not the node's directory, which rules the node out, with one exception. A shell in a container
+  // inherits the application's variables, but may have a different working directory. The path then does not exist
+  // here, but leads to the node's directory from the node's working directory.
   if (dataDir && (existsSync(dataDir) || node.dataDir !== resolve(node.cwd ?? '', dataDir))) return 'other';
   if (dataDir || backup) return backup && node.backup === backup ? 'proven' : 'possible';
   return isSameDirectory(node.cwd, '.') && (secret === undefined || provesSecret(node, secret)) ? 'proven' : 'possible';

@@ -103,6 +103,7 @@ class BackupRun {
     this.#print({ time: formatTime(timeMs), entries, objects, damaged: this.damage.size, withUnknownKey }, text);
   }
 
+  /** Rebuilds the state at `atMs`, and sends it to the cluster. */
   async restore(atMs: number | undefined, replace: boolean): Promise<void> {
     const { restore, describe } = this.#environment;
     const state = await this.#rebuild(atMs);
@@ -143,7 +144,7 @@ class BackupRun {
     else printLine(text);
   }
 
-  readonly #onProgress = (text: string, share: number): void => this.progress.show(text, share);
+  readonly #onProgress = (text: string, fraction: number): void => this.progress.show(text, fraction);
 
   readonly #onUnreadable = (error: BackupError): void => {
     if (error.code === 'unknown-key') {

@@ -113,9 +113,9 @@ export async function run(
     }
     case 'bench': {
       const progress = new Progress(environment.progress);
-      const result = await bench(client, { ...action, signal }, (share, text) => progress.show(text, share)).finally(
-        () => progress.clear(),
-      );
+      const result = await bench(client, { ...action, signal }, (fraction, text) =>
+        progress.show(text, fraction),
+      ).finally(() => progress.clear());
       if (isJson) printJson(result);
       else for (const text of formatBench(result)) printLine(text);
       return ExitCode.ok;

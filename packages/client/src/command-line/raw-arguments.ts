@@ -53,6 +53,7 @@ function withDoubleDashFlags(args: readonly string[], program: Command): string[
     const long = arg.split('=')[0]!.replace(/^--?/, '--');
     const option = arg.startsWith('-') ? options.find((candidate) => candidate.long === long) : undefined;
     if (option || arg === '-help') result[at] = arg.replace(/^--?/, '--');
+    // Skip the flag's value. Commander's `required` means that the flag takes a value.
     if (option?.required && !arg.includes('=')) at++;
   }
   return result;

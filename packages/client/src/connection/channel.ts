@@ -24,7 +24,10 @@ const maxTimerMs = 2 ** 31 - 1;
 /** Timeout for a probe, which is an extra connection that diagnoses a TLS mismatch. */
 const probeTimeoutMs = 1_000;
 
-/** The connections to one server: one for new calls, and earlier ones whose calls are still running. */
+/**
+ * The connections to one server: one for new calls, and earlier ones whose calls are still running. The channel
+ * connects on demand, backs off after a failure, and diagnoses a TLS mismatch if the reason for the failure is unclear.
+ */
 export class Channel {
   readonly #route: Route;
   readonly #closing = new AbortController();
@@ -79,8 +82,9 @@ export class Channel {
     const { proxy } = this.#route;
     // Do not probe, because the probe would bypass the proxy.
     if (proxy) throw new ConnectError(throughProxy(fault, proxy), cause);
+    // `isGuess` marks a fault for which a probe may find a more precise reason.
     const shouldProbe = fault.isGuess && !this.isClosed && !signal?.aborted;
-    const probedFault = shouldProbe ? await this.#probe(deadlineMs, signal) : undefined;
+    const probedFault = shouldProbe ? await this.#probeTlsMismatch(deadlineMs, signal) : undefined;
     throw new ConnectError(probedFault ?? fault, cause);
   }
 
@@ -135,7 +139,7 @@ export class Channel {
   }
 
   /** Checks whether only one side uses TLS. The result is cached until a connection succeeds. */
-  async #probe(deadlineMs: number, signal: AbortSignal | undefined): Promise<ConnectFault | undefined> {
+  async #probeTlsMismatch(deadlineMs: number, signal: AbortSignal | undefined): Promise<ConnectFault | undefined> {
     const { target, tls } = this.#route;
     const timeoutMs = Math.min(probeTimeoutMs, deadlineMs - performance.now());
     // With no time left, a probe would fail, and that failure would be cached for later calls.

@@ -20,13 +20,13 @@ export class Resolver {
   /** Calls `listener` with the addresses, and again if a slow lookup completes. It replaces the previous listener. */
   resolve(listener: Listener): void {
     if (isIP(this.#host) !== 0) return listener([this.#host]);
-    const useLast = (): void => {
+    const reportLastAddresses = (): void => {
       if (this.#lastAddresses.length > 0) listener(this.#lastAddresses);
     };
     const isLookupPending = this.#listener !== undefined;
     this.#listener = listener;
-    if (isLookupPending) return useLast();
-    const timer = setTimeout(useLast, slowLookupMs).unref();
+    if (isLookupPending) return reportLastAddresses();
+    const timer = setTimeout(reportLastAddresses, slowLookupMs).unref();
     dns.lookup(this.#host, { all: true }, (error, addresses) => {
       clearTimeout(timer);
       if (!error && addresses.length > 0) this.#lastAddresses = alternateFamilies(addresses);

@@ -46,6 +46,7 @@ export class SharedLimit {
     const deadlineMs = endsEarly
       ? Math.min(latestDeadlineMs, Math.max(earliestDeadlineMs, performance.now() + minAttemptMs))
       : latestDeadlineMs;
+    // A queued request waits for at most `maxWaitFraction` of its remaining time. The rest is kept for the response.
     const reservedForResponseMs = (deadlineMs - performance.now()) * (1 - maxWaitFraction);
     this.#giveUpAtMs = deadlineMs - reservedForResponseMs - deadlineMarginMs;
     const span = { metadata: [], onAttempt };
@@ -66,7 +67,10 @@ export class SharedLimit {
     return this.initial.outage?.aborted || performance.now() > this.#giveUpAtMs;
   }
 
-  /** Whether a call with this limit can still be resent in another request. */
+  /**
+   * Whether a call with this limit can still be resent in another request. It needs the part of its timeout that is
+   * reserved for the response, which is everything beyond `maxWaitFraction`.
+   */
   canResend({ deadlineMs, timeoutMs, outage }: CallLimit): boolean {
     return (
       !outage?.aborted && deadlineMs - performance.now() > Math.max(deadlineMarginMs, timeoutMs * (1 - maxWaitFraction))

@@ -22,6 +22,7 @@ interface Discovered {
   identity?: Identity;
   /** The check in progress, which concurrent callers share. */
   checking: Promise<ClientError | undefined> | undefined;
+  /** The `performance.now()` time before which no background check starts. */
   retryAtMs: number;
 }
 
@@ -86,7 +87,7 @@ export class Topology {
 
   /**
    * Selects the next server, avoiding those in `triedLinks` if possible. Prefers the leader if `target` asks for it.
-   * Otherwise uses round robin, trying recently failed servers last.
+   * Otherwise uses round robin, trying recently failed servers last. Also starts any address checks that are due.
    */
   pick(target: Target, triedLinks: ReadonlySet<Link>): Link {
     const { seeds } = this.#options;
@@ -183,7 +184,7 @@ export class Topology {
     try {
       let identity = await identify(link);
       await this.#identifying;
-      // If the seed runs an old version, its members can only be identified with the token.
+      // If the seed could be identified only with the token, as in 0.6.0 and earlier, the same applies to its members.
       if (this.#seed?.isFromStatus) identity ??= await identifyWithToken(link);
       if (!identity) {
         const message = `${address} did not identify its cluster without a token, so it is either another program or dcache 0.6.0 or earlier; to use it, add it to the client's addresses`;
@@ -209,6 +210,7 @@ export class Topology {
       if (!checking && !this.mayUse(address) && performance.now() >= retryAtMs) void this.check(address);
   }
 
+  /** The announced addresses that calls may use. Empty if discovery is disabled. */
   #usableAddresses(): string[] {
     if (!this.#options.discover) return [];
     return this.#servers.map((server) => server.rpcAddr).filter((address) => this.mayUse(address));

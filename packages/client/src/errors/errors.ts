@@ -62,7 +62,7 @@ export interface Failure {
   readonly error: ClientError;
   /** Whether the server is unreachable or unresponsive, and should be avoided for a while. */
   readonly isLinkDown: boolean;
-  /** Whether the status came from something other than dcache, such as a proxy that may have forwarded the call. */
+  /** Whether the status may come from something other than dcache, such as a proxy that may have forwarded the call. */
   readonly isForeign?: boolean;
   /** Whether the attempt failed to connect. */
   readonly isUnreached?: boolean;
@@ -115,7 +115,8 @@ export function toFailure(error: CallFailure, address: string): Failure {
   });
   switch (error.code) {
     case Status.unavailable:
-      // Even a healthy server or proxy rejects calls while recycling a connection, so that does not mark it as down.
+      // Even a healthy server or proxy refuses calls while it recycles a connection, so a refusal does not mark it as
+      // down. Unless the call is known to be unprocessed, a proxy may already have forwarded it.
       return isUnprocessed
         ? fail('undone', 'unavailable')
         : fail('unknown', 'unavailable', { isLinkDown: !error.isRefused });
@@ -192,8 +193,11 @@ export function connectionFailure(
   return { kind, isLinkDown: true, isUnreached: true, fault, error };
 }
 
-/** Extracts the details that the server reports in addition to the error code. */
-function factsOf(
+/**
+ * Extracts the details that the server reports in addition to the error code: whether the cluster has no leader, and
+ * which outcome the message already states.
+ */
+function serverDetailsOf(
   code: ErrorCode,
   { metadata, details }: CallFailure,
 ): { readonly isLeaderless: boolean; readonly stated?: Failure['stated'] } {
@@ -209,7 +213,7 @@ function factsOf(
 
 /** Classifies an error that carries a dcache error code. */
 function fromServer(code: ErrorCode, error: CallFailure, address: string): Failure {
-  const { isLeaderless, stated } = factsOf(code, error);
+  const { isLeaderless, stated } = serverDetailsOf(code, error);
   const fail = (kind: Failure['kind'], clientCode: ClientErrorCode): Failure => ({
     kind,
     stated,

@@ -71,7 +71,8 @@ export async function runCopy(action: ImportAction | ExportAction, settings: Cop
     using display = new Display(process.stderr, isJson);
     using target = await openTarget(plan, report, display);
     await new Copy(plan, settings, report, display, target).run().catch(async (error: unknown) => {
-      // Report only the first error. If the import's fence key is left behind, the next import removes it.
+      // Report only the first error. If the import's temporary key (its fence) is left behind, the next import removes
+      // it.
       await target?.release(/* shouldRetry */ false).catch(() => {});
       throw error;
     });
@@ -87,6 +88,7 @@ export async function runCopy(action: ImportAction | ExportAction, settings: Cop
   return report.isComplete ? ExitCode.ok : ExitCode.incomplete;
 }
 
+/** Assigns the cluster and the server in the URL to the roles of source and target. */
 function planOf(action: ImportAction | ExportAction, settings: CopySettings): CopyPlan {
   const cluster = { addresses: settings.addresses, access: clusterAccess(settings) };
   if (action.kind === 'export') {

@@ -15,7 +15,7 @@ import { ClientError } from '../errors/errors.js';
 import type { ClockReading, NearCache, ReadResult } from './near.js';
 import { nameOf } from './near-store.js';
 
-/** Interval of lease requests in milliseconds. The longest lease lasts 375 ms. */
+/** Interval between lease requests. It allows several renewals within the longest lease, which lasts 375 ms. */
 const requestIntervalMs = 100;
 /** The client switches servers after this many milliseconds without a response. */
 const silenceTimeoutMs = 2_000;
@@ -86,7 +86,7 @@ export class NearLease {
 /** The client side of the lease protocol: requests leases, and applies and acknowledges invalidations. */
 export class LeaseRequests {
   readonly #near: NearCache;
-  /** Sends a lease request or acknowledges an invalidation. The unused ID is 0. */
+  /** Sends a lease request or acknowledges an invalidation. Pass 0 for the ID that does not apply. */
   readonly #send: (requestId: number, invalidationId: number) => void;
   /** The unanswered lease requests, with the time at which each was sent. */
   readonly #pending = new Map<number, ClockReading>();

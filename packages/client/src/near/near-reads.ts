@@ -9,7 +9,10 @@ import { NearCache } from './near.js';
 import { NearLease } from './near-lease.js';
 import { followWatch } from './near-watch.js';
 
-/** Reads through a near cache, with the consistency level of that cache. */
+/**
+ * Reads through a near cache, and keeps that cache up to date: with a lease from the leader at the `lease` level, and
+ * with a watch otherwise.
+ */
 export class NearReads {
   readonly near: NearCache;
   readonly #lease: NearLease | undefined;
@@ -36,6 +39,7 @@ export class NearReads {
     if (cached) return cached;
     return this.near.fill(key, async () => {
       const leased = await this.#lease?.read(toBytes('key', key), limit());
+      // At the `lease` level, an ordinary read must not be cached, because the leader would not invalidate it.
       return leased ?? { entry: await read(), keep: !this.#lease };
     });
   }

@@ -50,7 +50,7 @@ export class NearStore {
     return this.#entries.get(name);
   }
 
-  /** Returns a resolved promise for the cached value, or undefined on a miss. */
+  /** Returns a resolved promise for the cached value, or undefined on a miss. May mark the entry as used. */
   getValue(name: string): Promise<Uint8Array> | undefined {
     const promise = this.#promises.get(name);
     if (promise === undefined) return undefined;

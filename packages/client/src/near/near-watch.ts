@@ -11,11 +11,12 @@ export const silenceMs = 5_000;
 /** Updates a near cache with the changes of a watch, until the watch ends. */
 export async function followWatch(near: NearCache, updates: AsyncIterable<WatchedNews>): Promise<void> {
   for await (const { changes, isCompacted } of updates) {
-    // After a long time without messages, changes may be missing.
+    // Changes may be missing after a compaction or a long silence, so no cached value can be trusted.
     if (isCompacted || !near.isFresh) near.forgetAll();
     for (const { kind, key, revision } of changes) {
       if (kind === 'clear') near.forgetAll();
-      // For an expired or evicted entry, the revision is that of the removed entry itself.
+      // Drop cached values older than the change. An expiry or eviction has the revision of the removed entry itself,
+      // so that revision must be dropped too.
       else near.forget(nameOf(key), kind === 'expired' || kind === 'evicted' ? revision + 1 : revision);
     }
     near.extend(near.now(), silenceMs);

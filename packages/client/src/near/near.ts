@@ -53,8 +53,9 @@ export class NearCache {
   /** The value of the wall clock at the last full check. Reads in the same millisecond need no further check. */
   #checkedAtWallMs = Number.NaN;
   /** Whether all changes are being reported. */
-  #isFollowing = false;
-  #hasStarted = false;
+  #isReceivingChanges = false;
+  #hasStartedFollowLoop = false;
+  /** Whether the level is `local`, which tolerates briefly stale values. The other level is `lease`. */
   readonly #isLocal: boolean;
   /** Number of hits that may follow without reading the clock. */
   #uncheckedHitsLeft = 0;
@@ -169,7 +170,7 @@ export class NearCache {
    */
   extend({ monotonicMs, wallMs }: ClockReading, durationMs: number): void {
     if (this.#stopping.signal.aborted) return;
-    this.#isFollowing = true;
+    this.#isReceivingChanges = true;
     if (monotonicMs + durationMs <= this.#freshUntilMs) return;
     this.#freshUntilMs = monotonicMs + durationMs;
     this.#freshUntilWallMs = wallMs + durationMs;
@@ -235,10 +236,10 @@ export class NearCache {
   /** Registers a read in progress, so that invalidations reach it. The first read also starts `follow`. */
   #beginFill(key: Bytes): Fill {
     this.#lastReadAtMs = this.#clock.monotonicMs();
-    if (!this.#hasStarted) void this.#followUntilStopped();
+    if (!this.#hasStartedFollowLoop) void this.#followUntilStopped();
     const name = nameOf(key);
     // Do not cache the result if changes are not being reported yet, or if this client is writing the key.
-    const isUncacheable = !this.#isFollowing || this.#pendingWriteCounts.has(name);
+    const isUncacheable = !this.#isReceivingChanges || this.#pendingWriteCounts.has(name);
     const fill = { name, minRevision: isUncacheable ? Number.POSITIVE_INFINITY : 0 };
     const fills = this.#fills.get(name) ?? new Set();
     this.#fills.set(name, fills.add(fill));
@@ -246,7 +247,7 @@ export class NearCache {
   }
 
   async #followUntilStopped(): Promise<void> {
-    this.#hasStarted = true;
+    this.#hasStartedFollowLoop = true;
     const { signal } = this.#stopping;
     while (!signal.aborted) {
       try {
@@ -262,7 +263,7 @@ export class NearCache {
 
   /** Empties the cache, and disables it until the next `extend`. */
   #invalidate(): void {
-    this.#isFollowing = false;
+    this.#isReceivingChanges = false;
     this.#freshUntilMs = Number.NEGATIVE_INFINITY;
     this.#checkedAtWallMs = Number.NaN;
     this.#uncheckedHitsLeft = 0;

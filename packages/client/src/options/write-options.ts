@@ -101,11 +101,11 @@ export function toTtl({ ttl, ttlMs }: TtlOptions, prefix = ''): number {
   return Math.max(1, Math.round(ms));
 }
 
-let hasWarned = false;
+let hasWarnedAboutTtlUnit = false;
 
 /** Warns once about a TTL that was probably meant in seconds, the unit that Redis clients use. */
 function warnAboutTtlUnit(ttl: number): void {
-  if (hasWarned) return;
-  hasWarned = true;
+  if (hasWarnedAboutTtlUnit) return;
+  hasWarnedAboutTtlUnit = true;
   process.emitWarning(unitWarning('ttl', ttl, "'"));
 }

@@ -14,7 +14,10 @@ const maxBatchBytes = 4_000_000;
 const reducedSizePeriodMs = 60_000;
 const reducedBatchBytes = 1_000_000;
 
-/** Sends a batch as one request, which the cluster applies at most once, and gives each call its own result. */
+/**
+ * Sends a batch as one request, which the cluster applies at most once, and gives each call its own result. After a
+ * rejection, it tells the scheduler to send smaller batches (`maxBytes`) or none (`isSupported`) for a while.
+ */
 export class BatchSender {
   readonly #caller: Caller;
   readonly #writer: Writer;
@@ -63,7 +66,8 @@ export class BatchSender {
     } finally {
       sharedLimit.end();
     }
-    // An outcome without a `case` is a read that the server skipped. If it can be retried, it is sent alone.
+    // An outcome's `case` is the call's method or `error`. It is missing for a read that the server skipped. If such a
+    // read can be retried, it is sent alone.
     const hasAllResults = outcomes.length > 0 && outcomes.every((outcome) => outcome.case);
     const overtaken = hasAllResults ? [] : overtakenReads(members, outcomes);
     for (const read of overtaken) fail(read, stopReason(read.call.limit, this.#caller.closing) ?? lostReadError());
@@ -116,14 +120,14 @@ export class BatchSender {
  * `outcomes` is empty if the response was lost.
  */
 function overtakenReads(members: readonly QueuedCall[], outcomes: readonly BatchOutcome[]): QueuedCall[] {
-  const changedKeys = new Set<string>();
-  const touchedKeys = new Set<string>();
+  const valueChangedKeys = new Set<string>();
+  const ttlChangedKeys = new Set<string>();
   const overtaken: QueuedCall[] = [];
   // Walk backward, so that the two sets hold the keys of the writes that follow the current call.
   for (let at = members.length - 1; at >= 0; at--) {
     const { call } = members[at]!;
     const outcome = outcomes[at];
-    const isOvertaken = (name: string) => changedKeys.has(name) || (touchedKeys.has(name) && !call.isValueOnly);
+    const isOvertaken = (name: string) => valueChangedKeys.has(name) || (ttlChangedKeys.has(name) && !call.isValueOnly);
     if (!call.isWrite) {
       if (!outcome?.case && call.names.some(isOvertaken)) overtaken.push(members[at]!);
       continue;
@@ -134,7 +138,7 @@ function overtakenReads(members: readonly QueuedCall[], outcomes: readonly Batch
     const { ttlMs, noTtl } = call.toRequest() as { ttlMs: bigint; noTtl: boolean };
     const keepsValue =
       call.method === 'touch' && (noTtl || members.every((member) => ttlMs > member.call.limit.timeoutMs));
-    for (const name of call.names) (keepsValue ? touchedKeys : changedKeys).add(name);
+    for (const name of call.names) (keepsValue ? ttlChangedKeys : valueChangedKeys).add(name);
   }
   return overtaken;
 }

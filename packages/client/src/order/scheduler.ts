@@ -12,7 +12,8 @@ const framingBytes = 48;
 
 /**
  * Keeps a client's calls in order. For each key, either any number of reads or one write request can be in flight.
- * Calls made in the meantime are queued and sent as one batch, so each waits about one round trip at any call rate.
+ * Calls made in the meantime are queued and sent as one batch, so each waits about one round trip at any call rate. A
+ * `Position` is a call's place in the queues of all its keys.
  */
 export class Scheduler {
   readonly #order = new KeyOrder((position) => this.#markReady(position));

@@ -114,7 +114,7 @@ async function removeAbandoned(target: string): Promise<void> {
     // Ignore other files with this prefix, such as the output of `split`.
     if (pid === undefined) continue;
     const isFromThisHost = host === hostname();
-    const isAbandoned = isFromThisHost ? !isOtherProcessRunning(Number(pid)) : await isOld(path);
+    const isAbandoned = isFromThisHost ? !isOtherProcessRunning(Number(pid)) : await isPastAbandonmentAge(path);
     if (isAbandoned) await rm(path, { force: true });
   }
 }
@@ -130,7 +130,7 @@ function isOtherProcessRunning(pid: number): boolean {
   }
 }
 
-async function isOld(path: string): Promise<boolean> {
+async function isPastAbandonmentAge(path: string): Promise<boolean> {
   const stats = await stat(path).catch(() => undefined);
   return stats !== undefined && Date.now() - stats.mtimeMs > abandonedAfterMs;
 }

@@ -5,7 +5,7 @@ import { reportError } from './error-report.js';
 
 /** Prints a message, so that users can distinguish a missing value from an empty one. */
 export function reportMissing(key: string): void {
-  reportError(false, `key ${show(key)} does not exist [not-found]`, { code: 'not-found', message: '' });
+  reportError(/* isJson */ false, `key ${show(key)} does not exist [not-found]`, { code: 'not-found', message: '' });
 }
 
 export function printLine(text: string): void {

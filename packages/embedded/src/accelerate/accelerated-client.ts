@@ -60,6 +60,7 @@ export class AcceleratedClient {
    */
   #state: Connection | Promise<unknown> | 'unknown' | 'ineligible' | 'failed' = 'unknown';
   #readsSinceFailure = 0;
+  /** Whether the client is between `MULTI` and `EXEC`, so that the node must queue its reads. */
   #isInTransaction = false;
 
   constructor(acceleration: Acceleration, library: Library) {

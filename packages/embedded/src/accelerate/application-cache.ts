@@ -33,15 +33,21 @@ interface ReadCounts {
   misses: number;
 }
 
-/** The application thread's view of the cache. It reads the shared store under the node's lease. */
+/**
+ * The application thread's view of the cache. It reads the shared store under the node's lease, which guarantees that
+ * the data is current. It also collects read statistics, which the node fetches through `takeReport`.
+ */
 export class ApplicationCache {
   readonly #reader: SharedReader;
   readonly #storePort: MessagePort;
   readonly #onStoreUpdate: (message: SharingMessage) => void;
+  /** Looks up a key. Returns `ask` if the lease does not cover the read, so that the node must serve it. */
   readonly #findLeased: SharedReader['entry'];
+  /** The clock offsets and flags that the node publishes in shared memory. */
   readonly #numbers: SharedNumbers;
   readonly #frequencies: KeyFrequencies;
   readonly #clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;
+  /** Asks the node to renew the lease (`renew`), or tells it that there are statistics to collect (`active`). */
   readonly #notify: (kind: 'renew' | 'active') => void;
   /** A store update that arrived as a `message` event and has not been passed to the reader yet. */
   #pendingUpdate: SharingMessage | undefined;
@@ -131,6 +137,7 @@ export class ApplicationCache {
     (this.#counts ?? this.#beginCounts()).sent++;
   }
 
+  /** Returns the read statistics since the last report, and resets them. */
   takeReport(): ApplicationReport {
     const counts = this.#counts ?? emptyCounts();
     this.#counts = undefined;

@@ -59,6 +59,7 @@ export function expandSettings(
   const overriddenNames = new Set([...flagArguments.keys()].map(variableName));
   const nodeAssignments = [...assignments].filter(([name]) => isDcacheVariable(name) && !overriddenNames.has(name));
   const fileSettings = nodeAssignments.flatMap(([name, assignment]) => valuesOf(name, assignment));
+  // Each setting's `written` field is its unparsed text. `effective` has the same settings with that text expanded.
   const { effective, warnings } = expandPlaceholders([...fileSettings, ...directValues(flagArguments, environment)], {
     environment: Object.fromEntries(
       Object.entries(environment).filter(([name]) => !Object.hasOwn(fileVariables, name)),
@@ -69,7 +70,7 @@ export function expandSettings(
   for (const warning of warnings) warn(warning);
   const loaded = Object.fromEntries(Array.from(assignments, ([name, { text }]) => [name, text]));
   for (const [name, assignment] of nodeAssignments) {
-    // Rejoin the secrets that `valuesOf` has split. `written` is now the expanded text.
+    // Rejoin the secrets that `valuesOf` has split.
     loaded[name] = effective.flatMap(({ setting, written }) => (setting.name === name ? written : [])).join(' ');
     warnAboutLoadedValue(name, assignment, loaded[name], warn);
   }
@@ -109,7 +110,7 @@ const isDcacheVariable = (name: string): boolean => /^DCACHE_/i.test(name);
 function readAssignments(file: string, flag: FileFlag, warn: Warn): [name: string, assignment: Assignment][] {
   const { variables, lines, quoted, warnings } = parseDotenv(readTextFile(file, `--${flag} ${file}`), file);
   const locations = new Map<string | undefined, string>();
-  const rejectedLines: string[] = [];
+  const reportedLinePrefixes: string[] = [];
   // For backward compatibility, an invalid line in an `--env-file` only causes a warning.
   const reject = (message: string): void => {
     if (flag === 'dotenv') throw new TypeError(message);
@@ -125,10 +126,10 @@ function readAssignments(file: string, flag: FileFlag, warn: Warn): [name: strin
     else if (locations.has(name)) reject(`${place} sets ${name} again; remove one of the lines`);
     else if (variables[name]?.includes('\ufffd')) reject(`${place} is not valid UTF-8; save the file as UTF-8`);
     locations.set(name, place);
-    if (name === undefined) rejectedLines.push(`${place}:`);
+    if (name === undefined) reportedLinePrefixes.push(`${place}:`);
   }
   // Skip the parser's warnings about lines that were already reported above.
-  for (const warning of warnings) if (!rejectedLines.some((place) => warning.startsWith(place))) warn(warning);
+  for (const warning of warnings) if (!reportedLinePrefixes.some((place) => warning.startsWith(place))) warn(warning);
   return Object.entries(variables).map(([name, text]) => [
     name,
     { text, flag, isQuoted: quoted.has(name), place: locations.get(name) ?? file },

@@ -17,11 +17,13 @@ const maxListedProcesses = 5;
 const shutdownSignals: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT', 'SIGQUIT'];
 
 /**
- * The command and all processes that it has started. An orphan is recognized by a mark in its environment, or because
- * it was seen before its parent ended. Launchers (package managers and shells) do not reliably forward signals, so
- * signals go directly to the applications below them. (docs/design/embedded.md#the-wrapper)
+ * The command that the wrapper (`dcache run`) has started, and all of its descendants. An orphan, whose parent has
+ * exited, is recognized by a mark in its environment or because it was seen earlier. Launchers (package managers and
+ * shells) do not reliably forward signals, so signals go directly to the applications below them.
+ * (docs/design/embedded.md#the-wrapper)
  */
 export class ProcessTree {
+  /** A random string that the caller must put in the command's environment, from where its descendants inherit it. */
   readonly mark: string = randomUUID();
   /** The command's PID, or undefined if it is not running. */
   root: number | undefined;
@@ -54,6 +56,7 @@ export class ProcessTree {
     const targets = (root ? [root] : this.#orphans(processes)).flatMap((entry) =>
       applicationsBelow(entry, processes, signal),
     );
+    // Find the targets that the signal will end: all of them in a shutdown, and otherwise those that do not catch it.
     // If the signal mask is unknown, -1 treats every signal as caught.
     const terminating = targets.filter(({ caught = -1 }) => isShutdown || !hasSignal(caught, signal));
     // Signal the enclosing scripts first, so that they do not continue with their next command.
@@ -87,7 +90,8 @@ export class ProcessTree {
   }
 
   /**
-   * Returns the orphans that are shutting down, and signals those whose launcher exited without forwarding the signal.
+   * Signals the orphans whose launcher exited without forwarding the shutdown signal. Returns all orphans that are
+   * shutting down.
    */
   #stopOrphans(processes: readonly ProcessInfo[]): ProcessInfo[] {
     if (!this.#shutdown) return [];

@@ -76,6 +76,7 @@ async function runWithNode(commandLine: RunCommandLine): Promise<ExitStatus> {
   const childExit = runChild(command, commandEnvironment(commandLine.variables, options, redis), failure.signal);
   // Remove these only after `runChild` has added its own, so that the process always has a listener.
   for (const name of terminationSignals) process.off(name, interrupt);
+  // After a crash, the node may remain a voter, because a supervisor will probably restart the command.
   const noteIfCrashed = (exitStatus: ExitStatus): ExitStatus => {
     if (exitStatus !== 0 && !terminationSignals.some((name) => name === exitStatus)) redis.noteCrash();
     return exitStatus;

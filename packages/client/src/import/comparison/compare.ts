@@ -146,6 +146,7 @@ function differenceOf(
   const soonMs = target.nowMs + expiryToleranceMs;
   const expiresSoon = (timeMs: number): boolean => timeMs > 0 && timeMs < soonMs;
   const isGone = actualExpiry === missingKeyExpiry || expiresSoon(actualExpiry);
+  // A missing or expiring key is no difference if the source's key is also about to expire, or has nothing to compare.
   if (isGone && (expiresSoon(expiresAtMs) || digest.items === 0)) return undefined;
   if (actualExpiry === missingKeyExpiry) return `it is missing in ${target.direction.product}`;
   if (!(actual instanceof Digest)) return `it cannot be compared: ${actual.message}`;

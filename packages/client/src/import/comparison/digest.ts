@@ -24,6 +24,7 @@ export class Digest {
   bytes = 0;
   /** The earliest expiry time among the included fields. */
   firstExpiryMs: number = Number.POSITIVE_INFINITY;
+  /** Whether any hash field has an expiry time, including the fields that the checksum ignores. */
   hasTimedFields = false;
   /** Whether the value has an item that never expires. */
   isPermanent = false;
@@ -43,7 +44,7 @@ export class Digest {
     return this.items === 0 ? '' : `${this.type} ${this.items} ${this.#sumHigh} ${this.#sumLow}`;
   }
 
-  /** 32 bits of the digest. */
+  /** A 32-bit summary of the digest, for detecting that a value has changed. */
   get checksum(): number {
     return this.#sumHigh;
   }

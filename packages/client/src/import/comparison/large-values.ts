@@ -21,7 +21,7 @@ const noBytes = new Uint8Array();
 export interface LargeValue {
   readonly key: Uint8Array;
   readonly type: CollectionType;
-  /** The approximate size, which determines the page size. */
+  /** The approximate number of items and their total size, which determine the page size. */
   readonly items: number;
   readonly bytes: number;
   /** False if no field can have an expiry time. */

@@ -65,8 +65,9 @@ interface CurrentKey extends OutgoingKey {
 }
 
 /**
- * Converts source data into writes, and reports anything that cannot be imported. If `isWriting` is false, it fills in
- * the report without writing.
+ * Converts source keys and function libraries into writes, estimates the memory that they need, and reports anything
+ * that cannot be imported. A key arrives as a call to `begin`, one `add` for each part of its value, and `end`. If
+ * `isWriting` is false, the writer fills in the report without writing.
  */
 export class KeyWriter implements FileVisitor {
   readonly #report: Report;
@@ -79,7 +80,7 @@ export class KeyWriter implements FileVisitor {
   /** The libraries that the target has accepted. */
   readonly loadedLibraries: Map<string, Uint8Array> = new Map();
   #current!: CurrentKey;
-  /** The keys seen so far, to detect duplicates across files. */
+  /** The keys seen so far, to detect duplicates across files. Set only if several files are imported. */
   seenKeys: CopiedKeys | undefined;
 
   constructor(report: Report, target: Target | undefined, isWriting: boolean) {
@@ -169,6 +170,7 @@ export class KeyWriter implements FileVisitor {
     return this.#current.isCounted;
   }
 
+  /** Queues the deletion of a key from the target, unless its name cannot be imported. */
   delete(name: KeyName): void {
     if (this.#keyFault(name) !== undefined) return;
     this.#report.partial.delete(name);
@@ -176,12 +178,14 @@ export class KeyWriter implements FileVisitor {
     this.#batches?.add(owner, [{ args: ['DEL', name.key] }]);
   }
 
+  /** Queues a function library for `loadLibraries`, unless the same code is already queued. */
   library(code: Uint8Array): void {
     if (this.#libraries.some((other) => Buffer.compare(code, other) === 0)) return;
     this.#libraries.push(code);
     this.#report.neededBytes += code.length;
   }
 
+  /** Reports unsupported content other than keys, such as module state. */
   leaveOut(text: string): void {
     this.#report.problems.add(text);
   }
@@ -243,8 +247,9 @@ export class KeyWriter implements FileVisitor {
     for (const item of items) {
       const bytes = item.value.length + (type === CollectionType.list ? 0 : item.member.length);
       if (!this.#acceptSizeOrDrop(Math.max(item.member.length, item.value.length))) return;
+      // In a hash, `score` is the field's expiry time, or 0 if it has none.
       const isExpiringField = type === CollectionType.hash && item.score !== 0;
-      current.memory.addItem(type, bytes, isExpiringField ? item.member.length : -1);
+      current.memory.addItem(type, bytes, isExpiringField ? item.member.length : undefined);
       if (current.items.length > 0 && current.bufferedBytes + bytes > pieceBytes) this.#writeItems();
       current.items.push(item);
       current.bufferedBytes += bytes + itemOverheadBytes;
@@ -260,6 +265,7 @@ export class KeyWriter implements FileVisitor {
     current.bufferedBytes = 0;
   }
 
+  /** Adds stream entries. `raw` is the RDB node that encodes them, which is kept while `RESTORE` remains possible. */
   #addEntries(entries: readonly DumpedEntry[], raw: Uint8Array): void {
     const current = this.#current;
     current.type = CollectionType.stream;
@@ -295,6 +301,7 @@ export class KeyWriter implements FileVisitor {
     current.entries = [];
   }
 
+  /** Finishes a stream, either with a single `RESTORE` or with commands for its remaining entries and its groups. */
   #endStream(end: StreamEnd, rdbType: number, raw: Uint8Array): void {
     const current = this.#current;
     const { key, nodes, memory } = current;

@@ -36,14 +36,14 @@ export class MemoryEstimate {
     this.#entryBytes += bytes;
   }
 
-  /** Adds a collection item. `expiringFieldBytes` is the length of the field name if the field expires, or else -1. */
-  addItem(type: CollectionType, bytes: number, expiringFieldBytes: number): void {
+  /** Adds a collection item. For a hash field that expires, `expiringFieldBytes` is the length of the field's name. */
+  addItem(type: CollectionType, bytes: number, expiringFieldBytes?: number): void {
     const isSorted = type === CollectionType.sortedSet;
     const lengthPrefixBytes = type === CollectionType.hash ? 2 : 1;
     this.#add(bytes + lengthPrefixBytes + (isSorted ? scoreBytes : 0));
     if (isSorted) this.#indexBytes += bytes + scoreBytes + treeItemBytes;
     // A hash keeps its fields' expiry times in a sorted set.
-    if (expiringFieldBytes >= 0) this.addItem(CollectionType.sortedSet, expiringFieldBytes, -1);
+    if (expiringFieldBytes !== undefined) this.addItem(CollectionType.sortedSet, expiringFieldBytes);
   }
 
   /** Adds a stream entry. */

@@ -26,7 +26,7 @@ const noExpiryDrift = 0;
 export interface MirrorOptions {
   readonly writer: KeyWriter;
   readonly report: Report;
-  /** Undefined in a dry run. */
+  /** Undefined in a dry run that cannot reach the cluster. */
   readonly target: Target | undefined;
   /** The only database to copy. Undefined means all. */
   readonly database: number | undefined;
@@ -40,9 +40,9 @@ export interface PassOptions {
 }
 
 /**
- * Copies keys from a running server. A key is written or deleted only if it has changed in the source since it was last
- * copied, so every step is idempotent. A pass is one full scan of the source.
- * (docs/design/commands.md#import-and-export)
+ * Copies keys and function libraries from a running server, and compares them with the target. A key is written or
+ * deleted only if it has changed in the source since it was last copied, so every step is idempotent. A pass is one
+ * full scan of the source. (docs/design/commands.md#import-and-export)
  */
 export class Mirror {
   readonly #options: MirrorOptions;
@@ -53,7 +53,7 @@ export class Mirror {
   #libraries = new Map<string, Uint8Array>();
   /** How many data losses in the target have been repaired. */
   #repairedLosses = 0;
-  /** The running total during `countChanges`. */
+  /** The running total during `countChanges`, and undefined at all other times. */
   #changeCount: number | undefined;
   /** The number of values written and keys deleted so far. */
   writes = 0;
@@ -72,7 +72,10 @@ export class Mirror {
     return this.#options.database === undefined;
   }
 
-  /** Returns whether the target has lost keys since the last call. If so, the next pass rewrites every key. */
+  /**
+   * Flushes the pending writes, and checks whether the target has lost keys since the last call. If so, makes the next
+   * pass rewrite every key and library, and returns true.
+   */
   async resetIfTargetLostKeys(): Promise<boolean> {
     const { target, writer } = this.#options;
     await writer.flush();
@@ -86,8 +89,8 @@ export class Mirror {
   }
 
   /**
-   * Runs `copy`, and counts the keys and libraries that have changed in the source. Neither a new checksum alone nor an
-   * expiry counts as a change.
+   * Runs `copy`, and counts the keys and libraries that have changed in the source. A key counts only if it also
+   * differs from the target, because its checksum can change while its value stays the same. An expiry does not count.
    */
   async countChanges(copy: () => Promise<void>): Promise<number> {
     this.#changeCount = 0;
@@ -130,6 +133,7 @@ export class Mirror {
           await onProgress(keysRead, total);
         }
     await writer.flush();
+    // SCAN returned keys although `INFO` counted none, so the server may be hiding its databases.
     if (total === 0 && keysRead > 0 && this.hasAllDatabases)
       await this.#noteHiddenDatabases(source, source.primaries[0]!);
     // Detect an incomplete SCAN. Count again first, because keys may have been deleted during the pass.
@@ -310,7 +314,10 @@ export class Mirror {
   }
 }
 
-/** Returns a value's checksum. For a `DUMP` payload, it is based on the CRC at the end. */
+/**
+ * Returns a value's checksum. For a `DUMP` payload, it combines the CRC at the end with the clock offset (`shiftMs`),
+ * so that a new offset causes the key to be copied again.
+ */
 function checksumOf({ payload, shiftMs }: SourceKey): number {
   if (payload instanceof PagedValue) return payload.checksum;
   return payload instanceof Uint8Array
@@ -318,6 +325,7 @@ function checksumOf({ payload, shiftMs }: SourceKey): number {
     : 0;
 }
 
+/** Computes the state that a source key should have in the target. */
 function expectedOf({ database, key, expiresAtMs, payload, shiftMs }: SourceKey, target: Target): ExpectedKey {
   const digest = payload instanceof PagedValue ? payload.digest! : newDigest(target);
   try {

@@ -43,7 +43,7 @@ export class RedisTarget extends Target {
   static async open(address: string, access: Access, notify: (text: string) => void): Promise<RedisTarget> {
     const target = new RedisTarget(new Shards(address, access), notify);
     try {
-      await target.#connect((info) => checkKind(address, info));
+      await target.#connect((info) => checkServerSupported(address, info));
       return target;
     } catch (error) {
       target[Symbol.dispose]();
@@ -70,7 +70,7 @@ export class RedisTarget extends Target {
       await this.#claimDatabase(database);
       const commands = writes.filter((write) => write.database === database).map(({ args }) => args);
       const databaseReplies = await this.#withRetries(async () =>
-        checkPrimary(await this.#shards.route(database, commands)),
+        throwIfDemoted(await this.#shards.route(database, commands)),
       );
       replies.set(database, databaseReplies.values());
     }
@@ -107,7 +107,7 @@ export class RedisTarget extends Target {
     for (const database of this.databases)
       for (const address of this.#shards.primaries) {
         const scan = async (args: RequestArguments): Promise<ServerReply> => {
-          // The shard has failed over. Stop scanning it; the failover is already counted in `losses`.
+          // The shard has failed over, which `losses` already counts. End its scan with an empty last page.
           if (!this.#shards.primaries.includes(address)) return ['0', []];
           return throwOnError(args, await this.#shards.send(address, database, [args]))[0]!;
         };
@@ -141,7 +141,10 @@ export class RedisTarget extends Target {
     return (await this.sendToShards(['FUNCTION', 'LIST'])).some((reply) => listOf(reply).length > 0);
   }
 
-  /** Returns an unused key for each shard. Rejects if the target redirects commands without listing its shards. */
+  /**
+   * Returns an unused key for each shard. It first reads some random keys, and rejects if the target redirects them
+   * without listing its shards.
+   */
   async probeKeys(): Promise<Uint8Array[]> {
     const keys = Array.from({ length: sampledKeys }, () => Buffer.from(`dcache-export-${randomUUID()}`));
     await this.sendPipeline(
@@ -184,7 +187,10 @@ export class RedisTarget extends Target {
     });
   }
 
-  /** Connects to all primaries. If any has restarted or been replaced, assumes that acknowledged writes were lost. */
+  /**
+   * Connects to all primaries, and measures the target's clock. If a primary has restarted or been replaced, assumes
+   * that acknowledged writes were lost. `check` receives the first server's `INFO`, and can throw to reject it.
+   */
   async #connect(check?: (info: Info) => void): Promise<void> {
     const shards = this.#shards;
     await shards.discover(check);
@@ -201,6 +207,7 @@ export class RedisTarget extends Target {
     return replies;
   }
 
+  /** Like `sendToShards`, but rejects if any shard returns an error. */
   async #callShards(args: RequestArguments, database = 0): Promise<ServerReply[]> {
     return throwOnError(args, await this.sendToShards(args, database));
   }
@@ -219,7 +226,7 @@ function throwOnError([name]: RequestArguments, replies: ServerReply[]): ServerR
 /**
  * Throws a `ConnectionLostError` if the server has become a replica, so that the export reconnects to the new primary.
  */
-function checkPrimary(replies: ServerReply[]): ServerReply[] {
+function throwIfDemoted(replies: ServerReply[]): ServerReply[] {
   for (const reply of replies)
     if (reply instanceof ServerError && reply.message.startsWith('READONLY '))
       throw new ConnectionLostError(reply.message);
@@ -227,7 +234,7 @@ function checkPrimary(replies: ServerReply[]): ServerReply[] {
 }
 
 /** Throws if the server is a dcache node, a Sentinel, a standalone replica, or older than Redis 7. */
-function checkKind(address: string, info: Info): void {
+function checkServerSupported(address: string, info: Info): void {
   const mode = info.get('redis_mode') ?? info.get('server_mode');
   const version = info.get('redis_version') ?? '';
   const reject = (fault: string): never => {
@@ -237,7 +244,8 @@ function checkKind(address: string, info: Info): void {
     reject('is a dcache node and might be the source; use import to copy between dcache clusters');
   if (mode === 'sentinel' || (info.get('role') === 'slave' && !isInClusterMode(info)))
     reject('is a Sentinel or a replica; specify its primary instead');
-  // Other products report the version that they imitate, so rely on the probe instead.
+  // Dragonfly and Upstash report the Redis version that they imitate. For them, the export relies on its later test of
+  // the commands that it needs.
   if (Number.parseInt(version, 10) < 7 && !info.has('dragonfly_version') && !info.has('upstash_version'))
     reject(`runs Redis ${version}; export needs Redis 7.0 or later, or Valkey`);
 }

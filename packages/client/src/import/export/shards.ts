@@ -15,7 +15,7 @@ interface Connection {
   database: number;
   /** The `CLIENT KILL` filter that matches only this connection. */
   readonly killFilter: readonly string[] | undefined;
-  /** Whether a pipeline on this connection is still awaiting replies. */
+  /** Whether a pipeline on this connection is still awaiting replies. It stays true if the connection fails. */
   isBusy: boolean;
 }
 
@@ -28,8 +28,9 @@ interface Route {
 }
 
 /**
- * Manages the connections to an export's target, which is either a single endpoint or the primaries of a Redis Cluster.
- * Methods reject with a `ConnectionLostError` if a connection fails. Calls must not overlap.
+ * Connects to an export's target, which is either a single endpoint or the primaries of a Redis Cluster, and routes
+ * each command to the shard that owns its key. Methods reject with a `ConnectionLostError` if a connection fails. Calls
+ * must not overlap.
  */
 export class Shards {
   /** The address that the user specified. */
@@ -143,6 +144,7 @@ export class Shards {
     return undefined;
   }
 
+  /** Sets `primaries` and the slot owners from the server's view of its cluster. */
   async #updateTopology(wire: Wire, info: Info): Promise<void> {
     const { address } = wire;
     const subcommands = isInClusterMode(info) ? ['SLOTS', 'NODES'] : [];
@@ -159,9 +161,9 @@ export class Shards {
       throw new ConnectionLostError(`no server in the cluster at ${address} owns slot ${owners.indexOf('')}`);
     const primaries = parsePrimaries(slots, nodes!, address);
     // If there is only one primary, keep the current address. The announced address may be unreachable via a tunnel.
-    const isAlone = primaries.length === 1 && info.get('role') !== 'slave';
-    this.#slotOwners = isAlone ? owners.fill(address) : owners;
-    this.primaries = isAlone ? [address] : primaries;
+    const isOnlyPrimary = primaries.length === 1 && info.get('role') !== 'slave';
+    this.#slotOwners = isOnlyPrimary ? owners.fill(address) : owners;
+    this.primaries = isOnlyPrimary ? [address] : primaries;
   }
 
   /** Returns the connection to a server, opening a new one if there is none or it has failed. */

@@ -49,6 +49,7 @@ export class FileComparison implements FileVisitor {
       const faults = await findDifferences(this.#target, keys);
       for (const [at, expected] of keys.entries()) {
         const fault = faults[at];
+        // A field that the digest includes may have expired in the target, so this difference proves nothing.
         if (fault && expected.digest.firstExpiryMs < this.#target.nowMs + expiryToleranceMs) {
           report.notes.add('hashes whose fields have expired since they were read from the pipe are not compared');
           continue;

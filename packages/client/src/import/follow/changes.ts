@@ -4,7 +4,10 @@ import { fromLatin1 } from '@dcache/base';
 const maxBytes = 128 * 1_048_576;
 const keyOverheadBytes = 64;
 
-/** The keys that may have changed in the source, in any of its databases. */
+/**
+ * The keys that may have changed in the source, in any of its databases. If keys cannot be tracked, `needsPass`
+ * requests a full pass, which is a scan of the whole source.
+ */
 export class Changes {
   /** The changed keys as Latin-1 strings, by the address of the server that reported them. */
   #keys = new Map<string, Set<string>>();

@@ -60,28 +60,32 @@ const blindSpots = {
   scan: 'following with SCAN only. Changes are detected in the next pass over all keys, so short-lived keys may be missed',
 } as const;
 
-/** Copies a running server's data, follows its changes until the user interrupts, and then compares both sides. */
+/**
+ * Copies a running server's data, follows its changes until the user interrupts, and then compares both sides. Changes
+ * arrive through feeds, which are connections that report changed keys. If the feeds may have missed a change, a full
+ * pass scans the whole source.
+ */
 export class Follower {
   readonly #options: FollowOptions;
   readonly #changes = new Changes();
   /** The replication position of each primary, by address, from which its feed resumes after a reconnect. */
   readonly #positions = new Map<string, Position>();
   #feeds: Feed[] = [];
-  /** Whether every source server has a feed, which is a connection that reports changed keys. */
+  /** Whether every source server has a feed. */
   #hasAllFeeds = false;
   /** Whether the feeds report every kind of change. */
   #feedsReportAllChanges = false;
   /** Whether the source is a replica that may be missing writes from its primary. */
   #isStale = false;
   /** The last seen value of `Clocks.changes`. A new clock offset requires a full pass. */
-  #clockChanges = 0;
+  #seenClockChanges = 0;
   /** The number of keys that the source had at the start. */
   #initialKeyCount = 0;
   /** All changes made before this time have been copied. Undefined until the initial copy is complete. */
   #syncedUntilMs: number | undefined;
   /** When the total of copied writes and deletions last grew, and that total. */
   #changedAtMs = 0;
-  #changeCount = 0;
+  #copiedChangeCount = 0;
 
   constructor(options: FollowOptions) {
     this.#options = options;
@@ -110,7 +114,7 @@ export class Follower {
           await this.#openFeeds(source);
           await this.#follow(source);
         } else await this.#runFullPass(source);
-        return await this.#finish(source);
+        return await this.#runFinalComparison(source);
       } catch (error) {
         if (!(error instanceof ConnectionLostError)) throw error;
         const hasReconnectLimit = signal.aborted || !isFollowing;
@@ -195,7 +199,7 @@ export class Follower {
         );
       if (this.#syncedUntilMs === undefined || performance.now() - checkedAtMs > healthCheckIntervalMs) {
         this.#syncedUntilMs ??= startMs;
-        await this.#checkHealth(source);
+        await this.#updateHealth(source);
         checkedAtMs = performance.now();
       }
       if (!this.#changes.needsPass && !this.#isStale) this.#syncedUntilMs = startMs;
@@ -205,15 +209,15 @@ export class Follower {
   }
 
   /** Schedules a full pass if the target lost keys or a clock offset changed, and updates `#isStale`. */
-  async #checkHealth(source: Source): Promise<void> {
+  async #updateHealth(source: Source): Promise<void> {
     const { mirror, clocks, display } = this.#options;
     if (await mirror.resetIfTargetLostKeys()) {
       display.print(`${lossText(this.#options.report.direction)}; copying all keys again`);
       this.#changes.needsPass = true;
     }
     await source.check();
-    if (clocks.changes !== this.#clockChanges) this.#changes.needsPass = true;
-    this.#clockChanges = clocks.changes;
+    if (clocks.changes !== this.#seenClockChanges) this.#changes.needsPass = true;
+    this.#seenClockChanges = clocks.changes;
     this.#isStale = false;
     for (const address of source.primaries) {
       const fault = linkFault(address, await source.fetchInfo(address, 'replication'));
@@ -227,7 +231,7 @@ export class Follower {
     const { mirror, display, signal } = this.#options;
     let copiedAtMs = performance.now();
     this.#changes.needsPass = false;
-    this.#clockChanges = this.#options.clocks.changes;
+    this.#seenClockChanges = this.#options.clocks.changes;
     const onProgress = async (keysRead: number, total: number): Promise<void> => {
       if (this.#syncedUntilMs !== undefined) this.#showLag();
       else {
@@ -244,6 +248,7 @@ export class Follower {
     });
   }
 
+  /** Waits for the feeds to catch up, and copies the keys and function libraries that they have reported. */
   async #copyChanges(source: Source): Promise<void> {
     const { mirror } = this.#options;
     for (const feed of this.#feeds) await feed.catchUp();
@@ -256,7 +261,8 @@ export class Follower {
     });
   }
 
-  async #finish(source: Source): Promise<void> {
+  /** Copies the last changes, and compares both sides. */
+  async #runFinalComparison(source: Source): Promise<void> {
     const { display, isFollowing } = this.#options;
     if (isFollowing) display.print('copying the last changes and comparing both sides');
     const copyChanges = async (): Promise<boolean> => {
@@ -273,8 +279,8 @@ export class Follower {
     const { mirror, display } = this.#options;
     if (this.#syncedUntilMs === undefined) return;
     const nowMs = performance.now();
-    if (mirror.writes + mirror.deletions !== this.#changeCount) this.#changedAtMs = nowMs;
-    this.#changeCount = mirror.writes + mirror.deletions;
+    if (mirror.writes + mirror.deletions !== this.#copiedChangeCount) this.#changedAtMs = nowMs;
+    this.#copiedChangeCount = mirror.writes + mirror.deletions;
     display.showLag({
       lagMs: Math.round(nowMs - this.#syncedUntilMs),
       keys: mirror.size,

@@ -5,7 +5,7 @@ import type { Source } from '../source/source.js';
 import type { Changes, Feed } from './changes.js';
 import { needsGoodReplicas } from './replica-harm.js';
 
-/** A position in a server's replication stream. */
+/** A position in a server's replication stream: the stream's replication ID, and the number of bytes consumed. */
 export interface Position {
   id: string;
   offset: number;
@@ -43,6 +43,7 @@ export class ReplicationFeed implements Feed {
   #buffered: Buffer = Buffer.alloc(0);
   /** How to detect the end of the RDB file: either the number of bytes remaining, or the end marker. */
   #fileEnd: number | Buffer = 0;
+  /** The error with which the server rejected this replica, if any. */
   #rejection: ServerError | undefined;
   /** Whether the server has asked for an acknowledgement. It does so for `WAIT`, and before it shuts down. */
   #isAckRequested = false;
@@ -63,6 +64,7 @@ export class ReplicationFeed implements Feed {
       id: info.get('master_replid') ?? '?',
       offset: Number(info.get('master_repl_offset')) || 0,
     };
+    // Changes before the current offset are not replicated to this feed, so only a full scan of the source finds them.
     if (!from) changes.needsPass = true;
     const wire = await source.connect(address);
     const [reply] = await wire.send([['REPLCONF', 'capa', 'eof', 'capa', 'psync2']]);
@@ -197,6 +199,7 @@ export class ReplicationFeed implements Feed {
     return chunk.subarray(consumedBytes);
   }
 
+  /** Advances `position` past a replicated command, and records in `#changes` what the command may have changed. */
   #onCommand(args: readonly Uint8Array[]): void {
     // Advance by the command's size in RESP. A header is a type byte, a count and CRLF, and each argument ends in CRLF.
     const headerBytes = (count: number): number => String(count).length + 3;

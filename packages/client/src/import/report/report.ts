@@ -13,7 +13,7 @@ const maxListed = 200_000;
 /** Longer keys are truncated in the report. */
 const maxNameBytes = 1_024;
 
-const idOf = ({ database, key }: KeyName): string => `${database} ${fromLatin1(key)}`;
+const rowIdOf = ({ database, key }: KeyName): string => `${database} ${fromLatin1(key)}`;
 
 /** A list of keys, each with a description of its problem. */
 export class KeyList {
@@ -26,12 +26,12 @@ export class KeyList {
 
   add(name: KeyName, reason: string): void {
     const key = String(formatKey(name.key.subarray(0, maxNameBytes), /* isForDisplay */ true));
-    if (this.#rows.size < maxListed) this.#rows.set(idOf(name), { database: name.database, key, reason });
+    if (this.#rows.size < maxListed) this.#rows.set(rowIdOf(name), { database: name.database, key, reason });
     else this.#unlistedCount++;
   }
 
   has(name: KeyName): boolean {
-    return this.#rows.size > 0 && this.#rows.has(idOf(name));
+    return this.#rows.size > 0 && this.#rows.has(rowIdOf(name));
   }
 
   clear(): void {
@@ -40,7 +40,7 @@ export class KeyList {
   }
 
   delete(name: KeyName): void {
-    if (this.#rows.size > 0) this.#rows.delete(idOf(name));
+    if (this.#rows.size > 0) this.#rows.delete(rowIdOf(name));
   }
 
   toJSON(): object {

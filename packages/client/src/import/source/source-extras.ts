@@ -43,6 +43,7 @@ export async function describeOmissions(source: Source): Promise<string[]> {
   return texts;
 }
 
+/** Whether a server that rejects `FUNCTION LIST` may have libraries. Functions were added in Redis 7. */
 async function mayHaveLibraries(source: Source, address: string): Promise<boolean> {
   if (Number.parseInt(source.info.get('redis_version')!, 10) < 7) return false;
   return (await source.fetchInfo(address, 'memory')).get('number_of_libraries') !== '0';

@@ -1,8 +1,9 @@
 import type { KeyHead, ServerError } from '@dcache/protocol';
 import type { PagedValue } from './paged-value.js';
 
-/** A key's current state in the source. `payload` is null if the key is missing. `expiresAtMs` is in target time. */
+/** A key's current state in the source. `expiresAtMs` is on the target's clock. */
 export interface SourceKey extends KeyHead {
+  /** The `DUMP` payload, a reader for a large collection, the server's error, or null if the key is missing. */
   readonly payload: Uint8Array | PagedValue | ServerError | null;
   /** The offset that converts the payload's expiry times to the target's clock. */
   readonly shiftMs: number;

@@ -19,14 +19,16 @@ export async function describeRestrictedUsers(source: Source): Promise<string | 
     const hasUsers = Number.parseInt(version, 10) >= 6;
     return hasUsers ? `the source rejected ACL LIST, so its users' permissions are unknown. ${tokenNote}` : undefined;
   }
+  // Each line is `user NAME RULE...`.
   const users = listOf(reply).map((line) => textOf(line).split(' ').slice(1));
   const names = users.flatMap(([name, ...rules]) =>
-    isRestricted(rules, version) ? [formatKey(Buffer.from(name!, 'latin1'), true)] : [],
+    isRestricted(rules, version) ? [formatKey(Buffer.from(name!, 'latin1'), /* isForDisplay */ true)] : [],
   );
   if (names.length === 0) return undefined;
   return `these source users are restricted to certain keys, channels or commands: ${names.join(', ')}. ${tokenNote}`;
 }
 
+/** Whether these ACL rules describe an enabled user who cannot access every key, channel and command. */
 function isRestricted(rules: readonly string[], version: string): boolean {
   if (!rules.includes('on')) return false;
   // Channel rules exist since Redis 6.2.

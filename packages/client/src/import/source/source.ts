@@ -26,7 +26,9 @@ export interface SourceOptions {
 
 /** A snapshot of the source servers' counters, used to detect writes. The strings are only compared for equality. */
 export interface Counters {
+  /** Changes whenever a server applies a write. */
   readonly writes: string;
+  /** Changes whenever a hash field expires, which also changes `writes`. */
   readonly expiredFields: string;
   /** Whether the expiry of a key counts as a write, as on a replica and in dcache. */
   readonly countsExpiries: boolean;
@@ -52,8 +54,9 @@ interface ReadAttempt {
 }
 
 /**
- * Manages the connections to the source, which is a single Redis-compatible server or all primaries of a cluster.
- * Methods reject with a `ConnectionLostError` if a connection fails.
+ * Reads the source, which is a single Redis-compatible server or all primaries of a cluster. It discovers the
+ * primaries, keeps a connection to each, detects restarts, and reads keys with their expiry times converted to the
+ * target's clock. Methods reject with a `ConnectionLostError` if a connection fails.
  */
 export class Source {
   readonly #options: SourceOptions;
@@ -291,6 +294,7 @@ export class Source {
     }
   }
 
+  /** Prepares to read a large collection in pages. Returns undefined if the key does not hold a collection. */
   async #openPaged(address: string, database: number, key: Uint8Array, bytes: number): Promise<SourceKey | undefined> {
     const { clocks } = this.#options;
     const shiftMs = clocks.shiftOf(address) ?? 0;

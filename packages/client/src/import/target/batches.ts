@@ -8,6 +8,7 @@ import type { Target } from './target.js';
 export interface OutgoingKey extends KeyHead {
   /** Whether the report counts it as imported. */
   isCounted: boolean;
+  /** Whether one of its writes has failed, in which case the remaining writes are dropped. */
   hasFailed: boolean;
 }
 
@@ -27,7 +28,11 @@ const maxBatchCommands = 1_000;
 const maxBatchBytes = 524_288;
 const argumentOverheadBytes = 16;
 
-/** Sends writes in batches. Only one batch is in flight while the next is collected, so retries preserve the order. */
+/**
+ * Sends writes in batches. Only one batch is in flight while the next is collected, so retries preserve the order.
+ * After each batch, it reports and deletes the keys whose writes failed, and removes any default TTL that the cluster
+ * has added.
+ */
 export class Batches {
   readonly #target: Target;
   readonly #report: Report;

@@ -8,7 +8,8 @@ export const fenceKey = 'dcache-import-fence';
 /**
  * Ensures that an abandoned batch cannot take effect later. Each batch is a transaction that watches the fence key, and
  * is sent only after its `WATCH` is acknowledged. Reconnecting or finishing the import modifies that key, which aborts
- * any transaction still in flight. (docs/design/commands.md#import-and-export)
+ * any transaction still in flight. If the key disappears, the cluster has lost data, which `losses` counts.
+ * (docs/design/commands.md#import-and-export)
  */
 export class Fence {
   readonly #id = randomUUID();

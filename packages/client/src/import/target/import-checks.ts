@@ -23,6 +23,7 @@ export async function checkImportReplacement(
       `${fault}; nothing was deleted. To import anyway, use --merge, after FLUSHDB or FLUSHALL if necessary`,
     );
   const info = await target.info();
+  // If the URL selects a database, all other databases must be empty. Otherwise, every database may be replaced.
   for (const [other, keys] of keyCounts(info))
     if (other !== (database ?? other))
       throw rejectionError(

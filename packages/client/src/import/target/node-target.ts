@@ -79,7 +79,7 @@ export class NodeTarget extends Target {
       if (database > this.#fence.database)
         throw new ClientError(
           'unsupported',
-          `the import is incomplete: the port in --addr does not support database ${database}; use a port that supports SELECT`,
+          `the import is incomplete: database ${database} cannot be selected on this port; set --addr to a port that supports SELECT, such as the --redis-port of a node`,
         );
       if (at > 0 && database !== writes[at - 1]!.database) commands.push(['SELECT', String(database)]);
       // The command's index in the reply to EXEC, which has no entry for MULTI.

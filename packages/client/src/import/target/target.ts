@@ -20,7 +20,10 @@ export interface TargetPage {
   readonly page: readonly Uint8Array[];
 }
 
-/** The destination of the keys: a `NodeTarget` or a `RedisTarget`. Commands are retried, so they must be idempotent. */
+/**
+ * The destination of the keys: a `NodeTarget` or a `RedisTarget`. This base class tracks the target's clock and limits,
+ * and runs requests one at a time. It retries them after a lost connection, so commands must be idempotent.
+ */
 export abstract class Target {
   readonly direction: Direction;
   readonly #notify: (text: string) => void;
