@@ -38,7 +38,14 @@ function isOneUncompressedMessage(chunk: Buffer, start: number, length: number):
   return length >= prefixBytes && chunk[start] === 0 && u32(chunk, start + 1) === length - prefixBytes;
 }
 
-/** One call, from its headers to its status. It decodes the messages, calls the handler and sends the response. */
+/**
+ * One server-side call, from its headers to its status. It decodes the messages, calls the handler and sends the
+ * response. It also handles cancellation and the deadline.
+ *
+ * The call limits its memory in both directions. A large request waits for its client's `RequestBudget`. If a response
+ * does not fit in the `ResponseBudget` and the method is repeatable, the call is postponed, which means that its
+ * handler runs again once there is room.
+ */
 export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, RequestStreamHost {
   /** The deadline on the server's monotonic clock, or `Infinity` if the client set none. */
   readonly deadlineMs: number;
@@ -46,6 +53,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, Requ
   readonly #stream: Stream<StreamOwner>;
   readonly #route: Route;
   readonly #metadata: CallMetadata;
+  /** The request's `grpc-encoding` header, which names the algorithm of its compressed messages. */
   readonly encoding: string | undefined;
   #reader: RequestReader | undefined;
   /** The request, if the method expects a single one. */
@@ -90,6 +98,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, Requ
     return this.#host.peer;
   }
 
+  /** Identifies the connection. All its calls return the same object. */
   get connection(): object {
     return this.#host;
   }
@@ -294,6 +303,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, Requ
       this.#decompressedShare?.close();
       return this.#startStreaming(request);
     }
+    // The client is now waiting for the handler, so it must not be evicted as stalled.
     if (this.#decompressedShare) this.#decompressedShare.isPaused = true;
     const call = new UnaryCall(request, this.#metadata, this, this.deadlineMs);
     this.#unaryCall = call;
@@ -438,6 +448,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, Requ
     this.#streamCall?.cancel();
   }
 
+  /** Marks the call as over, returns its memory to the budgets, and tells the session. */
   #releaseResources(): void {
     this.#isOver = true;
     this.#requestStream?.close();

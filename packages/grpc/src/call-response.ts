@@ -12,7 +12,7 @@ const prefix = new Uint8Array(5);
 
 /** Sends a message, preceded by the response headers if `isFirst` is set. Returns false if the sender should wait. */
 export function sendMessage(host: CallHost, stream: Stream<StreamOwner>, message: Buffer, isFirst: boolean): boolean {
-  if (isFirst) host.connection.respond(stream, 200, host.sharedHeaders.forGrpc(), [], false);
+  if (isFirst) host.connection.respond(stream, 200, host.sharedHeaders.forGrpc(), [], /* isEnd */ false);
   const { length } = message;
   prefix[1] = length >>> 24;
   prefix[2] = length >>> 16;
@@ -30,5 +30,5 @@ export function sendStatus(
 ): void {
   const grpc = sharedHeaders.forGrpc();
   if (hasMessage) connection.end(stream, failure ? { fixed: [], others: failure } : okTrailers);
-  else connection.respond(stream, 200, failure ? grpc : [...grpc, okStatus], failure ?? [], true);
+  else connection.respond(stream, 200, failure ? grpc : [...grpc, okStatus], failure ?? [], /* isEnd */ true);
 }

@@ -68,10 +68,12 @@ export class StreamCall extends Duplex {
   readonly deadlineMs: number;
   readonly #method: Method;
   readonly #responder: Responder;
+  /** Completes the write that is waiting for `drained`. */
   #onWritable: (() => void) | undefined;
   #isEnded = false;
   /** Messages that the handler has not read yet, in order, with their size on the wire. Null marks the end. */
   readonly #unreadMessages: { readonly message: unknown; readonly bytes: number }[] = [];
+  /** Whether the handler has asked for a message that has not been delivered yet. */
   #isReadRequested = false;
 
   constructor(method: Method, metadata: CallMetadata, responder: Responder, deadlineMs: number, request?: unknown) {
@@ -138,6 +140,7 @@ export class StreamCall extends Duplex {
     onWritable?.();
   }
 
+  /** Emits `cancelled`, drops the unread messages, and unblocks the handler's reads and writes. Sends no status. */
   cancel(): void {
     if (this.cancelled) return;
     this.cancelled = true;

@@ -14,7 +14,10 @@ export interface RelayedCallOrigin extends Omit<Responder, 'onAllRead'> {
   readonly deadlineMs: number;
 }
 
-/** Runs a method's handler on messages relayed from another thread. */
+/**
+ * Runs a method's handler on messages relayed from the thread that owns the connection, and sends the responses back
+ * through `origin`. If there is no memory for a large response, it waits and then runs the handler again.
+ */
 export class RelayedCall {
   readonly #route: Route;
   readonly #origin: RelayedCallOrigin;
@@ -31,7 +34,7 @@ export class RelayedCall {
    */
   #responseShare: Share | undefined;
 
-  /** `onEnd` is called once, in place of `origin.end`. */
+  /** `onEnd` is called once, in place of `origin.end`. Without `responseMemory`, responses reserve no memory. */
   constructor(
     route: Route,
     origin: RelayedCallOrigin,
@@ -113,6 +116,9 @@ export class RelayedCall {
     if (moreBytes > 0 && !this.#responseShare.take(moreBytes)) throw new ResponsePostponed(bytes);
   }
 
+  /**
+   * Waits until `bytes` are reserved for a postponed response, and runs the handler again. Otherwise, fails the call.
+   */
   async #retryWhenAdmitted(call: UnaryCall | StreamCall, bytes: number): Promise<void> {
     const isReserved = await this.#responseShare?.wait(bytes - this.#responseShare.bytes);
     if (isReserved) this.#runHandler(call);

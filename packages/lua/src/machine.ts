@@ -136,6 +136,7 @@ export class LuaMachine<Typed> {
     return isOverflow && !this.#calls.isInHost ? outOfMemoryError() : error;
   }
 
+  /** Drops the references to the finished run, and frees the module's memory if the script made it grow. */
   #cleanUp(): void {
     this.#calls.host = undefined;
     this.#input = undefined;

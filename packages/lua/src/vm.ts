@@ -74,9 +74,9 @@ export class Vm extends Memory {
   replaceInstance(): void {
     // A new instance has no fuel, so disable polling to keep its startup from being interrupted.
     this.poll = () => {};
-    const texts = this.bytes.slice(internedStringsStart, this.#internedStringsEnd);
+    const internedStrings = this.bytes.slice(internedStringsStart, this.#internedStringsEnd);
     this.c = this.#instantiate();
-    this.bytes.set(texts, internedStringsStart);
+    this.bytes.set(internedStrings, internedStringsStart);
     this.hasGrown = false;
     this.#installCallbacks();
   }
@@ -163,7 +163,10 @@ export class Vm extends Memory {
     return this.c.luaL_argerror(L, index, this.textAt(this.slot(L, -1)));
   }
 
-  /** Formats a number like `%.*g`. Fractions are left to C, because `toPrecision` rounds ties differently. */
+  /**
+   * Formats a number like `%.*g`. Anything but a short integer is left to C, because `toPrecision` rounds ties
+   * differently.
+   */
   numberText(L: State, number: number, digits: number): string {
     if (isWrittenInFull(number, digits)) return String(number);
     const { c } = this;

@@ -34,6 +34,7 @@ export class AddressSelector {
 
   /** Returns the address to announce from now on, or undefined to keep the current one. */
   choose({ localAddress = '', remoteAddress }: ConnectionEnds): Uint8Array | undefined {
+    // Keep an address that a peer is about to learn. A connection within this host proves nothing about other hosts.
     if (this.pendingExchanges > 0 || localAddress === remoteAddress) return undefined;
     // A dual-stack socket reports an IPv4 address in its IPv4-mapped form.
     const address = localAddress.replace(/^::ffff:/, '');

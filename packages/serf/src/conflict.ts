@@ -45,8 +45,8 @@ const maxLoggedConflicts = 64;
 const maxFailureDetectionMs = 60_000;
 
 /**
- * Decides which of two live members keeps a name. Each asks the pool which address it has for that name, and gives up
- * if it does not win a majority and the other member responds at its address.
+ * Logs and reports name conflicts, and decides which of two live members keeps a name. Each asks the pool which address
+ * it has for that name, and gives up if it does not win a majority and the other member responds at its address.
  *
  * If nobody votes, the newer member gives up. (A Serf agent always gives up in that case, so an intruder could stop a
  * single-member pool.) `keepsName` overrides the vote, for members that would lose more than their name.
@@ -108,6 +108,7 @@ export class ConflictVote {
       const lossReason = await this.#collectVotes(name);
       // Check `keepsName` again, because its result may have changed during the vote.
       if (lossReason === undefined || keepsName(report)) return;
+      // Give up if the rival is alive, or if the pool has had time to notice a dead predecessor. Otherwise, vote again.
       // The loop needs no delay, because each vote takes a few seconds.
       if ((await isReachable(other, name)) || nowMs() - startedAtMs >= maxFailureDetectionMs)
         return onLost(new SerfError('conflict', lossReason));

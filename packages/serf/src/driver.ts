@@ -63,7 +63,13 @@ const maxDrainTurns = 64;
 /** The longest delay that `setTimeout` supports. */
 const maxTimerDelayMs = 0x7fff_ffff;
 
-/** Runs the core: passes time and messages to it, and processes its effects. Everything runs on the event loop. */
+/**
+ * Connects the pure core to the network and the clock. It passes received messages and timer ticks to the core, and
+ * carries out the core's effects: packets, events, pings over TCP streams, and push/pulls, in which two members
+ * exchange their complete state. Everything runs on the event loop.
+ *
+ * It also keeps out the nodes of other pools (`PoolGuard`), and corrects a guessed address (`AddressSelector`).
+ */
 export class Driver {
   readonly #setup: DriverSetup;
   readonly #poolGuard: PoolGuard | undefined;
@@ -234,6 +240,7 @@ export class Driver {
     return encodePushPull(core.localState(isJoin));
   }
 
+  /** Merges a peer's state, calling `onResponse` first. Throws if a member uses an incompatible protocol version. */
   #merge(state: PushPullState, ignoreOldEvents: boolean, onResponse?: () => void): void {
     const fault = this.#setup.core.incompatible(state);
     if (fault !== undefined) {
@@ -244,6 +251,7 @@ export class Driver {
     this.run((core, nowMs) => core.merge(nowMs, state, ignoreOldEvents));
   }
 
+  /** Carries out the core's effects until there are none left, then sets the timer. */
   #processEffects(): void {
     const { core, codec, transport, onEvent, logger } = this.#setup;
     let listenerFailure: { readonly error: unknown } | undefined;
@@ -277,7 +285,7 @@ export class Driver {
     }
   }
 
-  /** Whether a member with this name responds at an address. */
+  /** Pings an address over a stream, and returns whether a member with this name responds there. */
   async isReachable(to: Endpoint, node: string): Promise<boolean> {
     const ping = encodeMessage({ type: 'ping', seqNo: 0, node, ...this.#pingSource() });
     this.counters.streamsOut++;
@@ -287,6 +295,7 @@ export class Driver {
     );
   }
 
+  /** Sends a probe's ping over a stream, and reports the ack to the core. */
   #streamPing({ to, node, seqNo, timeoutMs }: StreamPing): void {
     const { transport } = this.#setup;
     const ping = encodeMessage({ type: 'ping', seqNo, node, ...this.#pingSource() });

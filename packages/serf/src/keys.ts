@@ -34,6 +34,8 @@ export interface KeyManagerSetup {
 /**
  * Manages the keys of the whole pool. Each operation asks all members, including this one. To change the key, `install`
  * the new one, `use` it, then `remove` the old one. Check the report after each step.
+ *
+ * It also applies the key queries that this member receives (`answer`), and saves changes to the keyring file.
  */
 export class KeyManager {
   readonly #setup: KeyManagerSetup;

@@ -42,7 +42,11 @@ const newcomerMs = 60_000;
 
 type State = 'new' | 'starting' | 'running' | 'leaving' | 'left' | 'stopped';
 
-/** A member of a Serf pool. It reports changes as events. Its methods fail with a `SerfError`. */
+/**
+ * A member of a Serf pool. It joins and leaves the pool, tracks the other members, publishes its tags, and exchanges
+ * user events and queries. It reports changes as events, and stops by itself if it loses its name to another member.
+ * Its methods fail with a `SerfError`.
+ */
 export class Serf extends EventEmitter<SerfEvents> {
   readonly #options: ResolvedOptions;
   readonly #codec = new CachingCodec();
@@ -50,14 +54,17 @@ export class Serf extends EventEmitter<SerfEvents> {
   readonly #coordinates = new Map<string, Coordinate>();
   readonly #seekers = new Set<Seeker>();
   readonly #vote: ConflictVote;
-  /** The address of the last other node that has used this member's name. */
+  /**
+   * The address of the last other node that has used this member's name. `seek` uses it to tell that node from this
+   * one.
+   */
   #conflictingAddress: string | undefined;
   #tags: ReadonlyMap<string, string>;
   #state: State = 'new';
   #runningNode: RunningNode | undefined;
   /** Resumes a pending `leave()`. */
   #onLeft: (() => void) | undefined;
-  /** When this member last joined others while it was alone. */
+  /** When this member last joined others while it was alone. A recent join makes it the newcomer in a name conflict. */
   #joinedAtMs = Number.NEGATIVE_INFINITY;
 
   /** Creates a node without starting it. Throws a `TypeError` that names an invalid option. */
@@ -265,6 +272,10 @@ export class Serf extends EventEmitter<SerfEvents> {
     return name === core.self.name ? core.coordinate : this.#coordinates.get(name);
   }
 
+  /**
+   * Tries all addresses concurrently, and announces the join if any responded. Returns the number of addresses that
+   * responded, and the errors of the others.
+   */
   async #join(
     addresses: readonly string[],
     options: JoinOptions,

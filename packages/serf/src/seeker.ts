@@ -60,7 +60,7 @@ interface Target {
   readonly lostEndpoints: Set<string>;
   /** Whether the last attempt led only to this member. */
   ledOnlyToSelf: boolean;
-  /** The last reported error since the address was reached. */
+  /** The last error passed to `onFault`, so that it is not repeated. Empty if there was none since the last success. */
   lastFault: string;
   /** Cancels the running or scheduled attempt. */
   cancel: () => void;
@@ -122,7 +122,7 @@ export class Seeker {
     return this.#targets.find((target) => target.address === address)?.endpoints ?? [];
   }
 
-  /** Called when the member at an endpoint is gone. */
+  /** Resumes the search for an endpoint whose member has left or failed, unless `again` is false. */
   lost(endpoint: string): void {
     if (!this.#options.again) return;
     for (const target of this.#targets) {

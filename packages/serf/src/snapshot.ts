@@ -45,7 +45,9 @@ export class Snapshot {
   #file: FileHandle | undefined;
   #fileBytes: number;
   #pendingLines: string[] = [];
+  /** The most recent write to the file. Writes are serialized. */
   #lastWrite: Promise<void> = Promise.resolve();
+  /** Set when pending lines were dropped. The file is then incomplete, and must be rewritten from the current state. */
   #needsCompaction = false;
   #host: SnapshotHost | undefined;
   #timerCancellers: (() => void)[] = [];
@@ -147,6 +149,7 @@ export class Snapshot {
     this.#recordedClocks = currentClocks;
   }
 
+  /** Queues a line for the next flush. Nothing is recorded after this member has left. */
   #append(line: string): void {
     if (this.#hasLeft || !isSingleLine(line)) return;
     if (this.#pendingLines.length >= maxPendingLines) {
@@ -167,6 +170,7 @@ export class Snapshot {
       });
   }
 
+  /** Appends to the file, then compacts it if it is too large or has lost lines. */
   async #write(text: string): Promise<void> {
     this.#file ??= await open(this.#path, 'a', 0o600);
     await this.#file.appendFile(text);
@@ -202,7 +206,7 @@ export class Snapshot {
   }
 }
 
-/** A member whose name contains a line break is not recorded, because the name would be read as further lines. */
+/** Whether a line is safe to record. A line break in a member's name would be read back as further lines. */
 function isSingleLine(line: string): boolean {
   return !line.includes('\n');
 }

@@ -34,7 +34,7 @@ const receiveBufferBytes = 2 * 1024 * 1024;
 
 /**
  * Sends and receives packets over UDP, and messages over TCP on the same port. A TCP stream has one message in each
- * direction.
+ * direction. An incoming connection of the guest protocol, which shares the port, is handed over to that protocol.
  */
 export class Transport {
   readonly #setup: TransportSetup;
@@ -250,6 +250,7 @@ export class Transport {
   }
 }
 
+/** Classifies a connection error. Returns undefined if no `JoinReason` describes it. */
 function socketReason({ code = '' }: NodeJS.ErrnoException): JoinReason | undefined {
   if (code === 'ECONNREFUSED') return 'not-listening';
   return /TIMEDOUT|UNREACH/.test(code) ? 'no-answer' : undefined;

@@ -1,6 +1,6 @@
 import type { Collection, LargeValue } from '@dcache/base';
 
-/** The metadata that `set` stores with an entry. */
+/** The metadata that `set` stores with an entry. Log time is the store's clock, which `Store.advance` sets. */
 export interface SetMeta {
   /** The write's position in the replicated order, from 0 to 2^53-1. Unique among existing entries. */
   readonly revision: number;

@@ -155,6 +155,7 @@ class SingleResponse<Response> implements CallListener {
   }
 
   message(bytes: Buffer): void {
+    // `ClientCall` puts "the response is invalid: " in front of this message.
     if (this.#hasResponse) throw new Error('it has more than one message');
     this.#response = this.#method.responseDeserialize(bytes);
     this.#hasResponse = true;

@@ -34,7 +34,7 @@ export class ClosedStreams {
 
   /** Records a newly opened stream. `last` is the previous highest stream ID. */
   onOpened(id: number, last: number): void {
-    // Clients increase the id by two, so this condition is nearly always true.
+    // Client stream IDs are odd, so a step of two skips nothing.
     if (id <= last + 2) return;
     this.#gaps.push([last, id]);
     if (this.#gaps.length > maxGaps) this.#gaps.shift();

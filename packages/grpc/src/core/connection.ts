@@ -61,7 +61,7 @@ export class Connection<Owner> extends Endpoint<Owner> {
 
   /** Whether the client has confirmed the shutdown, after which new streams are refused. */
   get hasLeft(): boolean {
-    return this.#shutdown.isOver;
+    return this.#shutdown.isConfirmed;
   }
 
   protected onHeaderList({ stream: id, isEnd, dependsOn }: BlockHead, headers: HeaderList): void {
@@ -84,7 +84,7 @@ export class Connection<Owner> extends Endpoint<Owner> {
     stream.hasHeaders = true;
     stream.isRemoteEnded = isEnd;
     stream.missingBytes = bodyBytes;
-    if (this.#shutdown.isOver || this.streams.size >= this.limits.maxStreams)
+    if (this.#shutdown.isConfirmed || this.streams.size >= this.limits.maxStreams)
       return this.#refuse(stream, ErrorCode.refusedStream);
     let violation = fault;
     if (dependsOn === id) violation ??= 'a stream must not depend on itself';

@@ -17,6 +17,8 @@ import { StreamTable } from './stream-table.js';
  *
  * Streams, header blocks and header lists are limited, and flow control bounds the bodies. Control frames produce
  * responses, however, so to keep memory bounded, the caller must limit input while the output is not being consumed.
+ *
+ * `Owner` is the type of the object that the caller attaches to each stream, such as a gRPC call.
  */
 export abstract class Endpoint<Owner> {
   protected readonly limits: ConnectionLimits;
@@ -29,7 +31,10 @@ export abstract class Endpoint<Owner> {
   readonly #events: StreamEvents<Owner>;
   readonly #headerBlocks: HeaderBlocks;
   readonly #reader: Http2FrameReader;
-  /** Bytes received on all streams since the last WINDOW_UPDATE for the connection. */
+  /**
+   * Bytes received on all streams that the next WINDOW_UPDATE returns to the connection window. `Connection.hold`
+   * reduces it, and can make it negative.
+   */
   #consumedBytes = 0;
   /** The last trailers that were checked. The next ones are usually the same. */
   #validTrailers: HeaderList | undefined;
@@ -126,6 +131,7 @@ export abstract class Endpoint<Owner> {
 
   /**
    * Sends part of the body, which the caller must not modify afterwards. Returns false if any data had to be queued.
+   * Does nothing if the stream can no longer send.
    */
   send(stream: Stream<Owner>, bytes: Uint8Array): boolean {
     if (!this.isOpen(stream)) return true;
@@ -383,6 +389,7 @@ export abstract class Endpoint<Owner> {
     this.#events.reset(stream, code, fault);
   }
 
+  /** Reports a malformed message, and resets its stream (RFC 9113 §8.1.1). */
   protected rejectMalformed(stream: Stream<Owner>, fault: string): void {
     this.#events.malformed?.(fault);
     this.#failStream(stream, ErrorCode.protocolError, fault);

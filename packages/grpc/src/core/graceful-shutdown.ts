@@ -13,28 +13,28 @@ const shutdownPing: Uint8Array = Uint8Array.of(1, 0, 0, 0, 0, 0, 0, 0);
 export class GracefulShutdown {
   readonly #sender: Pick<Sender<unknown>, 'goAway' | 'ping'>;
   #hasBegun = false;
-  #isOver = false;
+  #isConfirmed = false;
 
   constructor(sender: Pick<Sender<unknown>, 'goAway' | 'ping'>) {
     this.#sender = sender;
   }
 
   /** Whether the client has confirmed the shutdown, after which new streams are refused. */
-  get isOver(): boolean {
-    return this.#isOver;
+  get isConfirmed(): boolean {
+    return this.#isConfirmed;
   }
 
   begin(): void {
     if (this.#hasBegun) return;
     this.#hasBegun = true;
     this.#sender.goAway(maxStreamId, ErrorCode.noError, '');
-    this.#sender.ping(0, shutdownPing);
+    this.#sender.ping(/* flags */ 0, shutdownPing);
   }
 
   /** Handles a PING acknowledgment. `lastStream` is the last stream that the client has opened. */
   onPingAck(payload: Uint8Array, lastStream: number): void {
-    if (!this.#hasBegun || this.#isOver || payload[0] !== shutdownPing[0]) return;
-    this.#isOver = true;
+    if (!this.#hasBegun || this.#isConfirmed || payload[0] !== shutdownPing[0]) return;
+    this.#isConfirmed = true;
     this.#sender.goAway(lastStream, ErrorCode.noError, '');
   }
 }

@@ -133,14 +133,17 @@ export class Sender<Owner> {
     this.#maxFrameBytes = bytes;
   }
 
-  /** Increases the window of the connection. */
+  /** Increases the window of the connection, and sends the data that was waiting for it. */
   openWindow(increment: number): void {
     this.#connectionWindow += increment;
     if (this.#connectionWindow > maxWindow) throw windowTooLarge();
     this.flushAll();
   }
 
-  /** Limits the output of large messages, so that small messages do not queue behind a whole window. */
+  /**
+   * Lets large messages add about `bytes` more to the output until the next call, and resumes blocked streams. The
+   * limit keeps small messages from queuing behind a whole flow control window.
+   */
   allow(bytes: number): void {
     this.#allowedBytes = bytes;
     // A peer may accept frames of 16 MiB, and nothing can interrupt a frame (RFC 9113 §4.2).

@@ -12,9 +12,12 @@ const minChecksumVersion = 5;
 const noBytes: Uint8Array = new Uint8Array(0);
 
 /**
- * Processes claims, that is, alive, suspect and dead messages (SWIM §4.2). A claim about an incarnation older than the
- * known one is ignored. Only the member itself increases its incarnation, and thereby refutes false claims. Claims that
- * change something are gossiped to others.
+ * Processes claims, that is, alive, suspect and dead messages (SWIM §4.2), and announces this member's own state. An
+ * incarnation is a version number of a member's state, and a claim about an incarnation older than the known one is
+ * ignored. Only the member itself increases its incarnation, and thereby refutes false claims. Claims that change
+ * something are gossiped to others.
+ *
+ * This class also declares a suspected member dead when its suspicion expires, and detects name conflicts.
  */
 export class Claims {
   readonly #context: SwimContext;
@@ -117,7 +120,7 @@ export class Claims {
       delegate.onConflict(record, claim);
     } else if (record === self) {
       if (startOrder > 0) delegate.onReplaced(claim);
-      // Other members may know only the earlier instance.
+      // The claimant is an earlier instance. Refute it, because other members may know only that instance.
       else if (claim.incarnation >= record.incarnation) this.#refute(claim.incarnation);
       return false;
     }
@@ -210,6 +213,7 @@ export class Claims {
     }
   }
 
+  /** Dispatches a received claim by its type. */
   handle(claim: Claim): void {
     if (claim.incarnation >= maxIncarnation) {
       this.#context.counters.claimsRefused++;

@@ -15,8 +15,8 @@ export interface Timing {
   /** Without confirmations, a suspicion lasts this many times longer than the minimum (Lifeguard §IV-B). Default 6. */
   readonly suspicionMaxTimeoutMult: number;
   /**
-   * Interval between push/pulls with a random member. Default 30 000 ms, which is scaled up in pools of more than 32
-   * members.
+   * Interval between push/pulls (full state exchanges) with a random member. Default 30 000 ms, which is scaled up in
+   * pools of more than 32 members.
    */
   readonly pushPullIntervalMs: number;
   /** Interval between probes. Default 1000 ms. */

@@ -30,6 +30,9 @@ const origin: Coordinate = {
  * The network coordinate of this member. The distance between two coordinates estimates the round-trip time (Dabek,
  * Cox, Kaashoek, Morris: Vivaldi, 2004; adjustment term from Lee et al. 2006; gravity from Ledlie et al. 2007, as in
  * Serf). Each probe updates the coordinate.
+ *
+ * Besides its position (`vec`), a coordinate has a `height`, which models the latency of the member's own access link,
+ * and an `error`, which estimates how unreliable the coordinate is.
  */
 export class CoordinateClient {
   readonly #random: Random;

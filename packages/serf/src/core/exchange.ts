@@ -33,7 +33,7 @@ export function mergeSerfState(state: SerfState, layer: UpperLayer, ignoreOldEve
   if (state.queryLTime > 0) queries.clock.witness(state.queryLTime - 1);
   const departedNames = new Set(state.leftMembers);
   for (const node of departedNames) {
-    // The leave intent itself may have expired. An intent newer than the member's last known status replaces it.
+    // The state does not include the leave intent, so recreate it with a time after the member's last known status.
     const lTime = (state.statusLTimes.get(node) ?? 0) + 1;
     intents.apply({ type: 'leave', lTime, node, prune: false });
   }

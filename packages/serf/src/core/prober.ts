@@ -47,6 +47,10 @@ const nackVersion = 4;
  * pings it over a stream. Without any ack, the member becomes suspect (SWIM §3.1; Lifeguard §IV-A for nacks).
  *
  *     0 ms ping ── probeTimeout: indirect pings, stream ping ── interval · (health + 1): result
+ *
+ * A member that pings on another's behalf sends a nack if the target does not respond, which shows that the requester's
+ * own network works. This class also plays that role for others, responds to pings, and pings suspected members before
+ * their suspicion expires.
  */
 export class Prober {
   readonly #context: SwimContext;
@@ -60,6 +64,7 @@ export class Prober {
   #seqNo = 0;
   #nextRoundAtMs = Number.POSITIVE_INFINITY;
   #probe: Probe | undefined;
+  /** Whether a round began during the current probe, so that the next probe must start as soon as it ends. */
   #isRoundPending = false;
   #isStopped = false;
 
@@ -92,6 +97,7 @@ export class Prober {
     if (this.#probe !== undefined) this.#finishProbe();
   }
 
+  /** Acks a ping, unless it is meant for another member. Also contacts the sender if it is unknown. */
   onPing(ping: Ping, from: Endpoint): void {
     const { self, delegate } = this.#context;
     if (ping.node !== '' && ping.node !== self.name) return;
@@ -104,6 +110,7 @@ export class Prober {
     if (!this.#isStopped) this.#unknownMembers.onPing(ping);
   }
 
+  /** Pings a target on another member's behalf. Sends a nack after the timeout, if the requester wants one. */
   onIndirectPing(request: IndirectPing, from: Endpoint): void {
     if (this.#isStopped || this.#relayedProbes.size >= maxRelayedProbes) return;
     const { timers, timing, nowMs } = this.#context;
@@ -120,6 +127,7 @@ export class Prober {
     this.#gossip.sendDirect(request.target, this.#createPing(relaySeqNo, node));
   }
 
+  /** Matches an ack to a ping on another member's behalf, a ping to a suspected member, or the current probe. */
   onAck(ack: Ack): void {
     const relayedProbe = this.#relayedProbes.get(ack.seqNo);
     if (relayedProbe !== undefined) {

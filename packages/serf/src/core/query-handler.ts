@@ -72,6 +72,7 @@ export class QueryHandler {
     return timing.gossipIntervalMs * timing.queryTimeoutMult * Math.ceil(Math.log10(aliveCount + 1));
   }
 
+  /** Drops queries with an earlier Lamport time from now on. */
   ignoreBefore(lTime: number): void {
     this.#seenQueries.ignoreBefore(lTime);
   }
@@ -110,13 +111,14 @@ export class QueryHandler {
     return { lTime, id };
   }
 
+  /** Stops accepting responses to a query that this member sent. */
   close(lTime: number): void {
     this.#sentQueries.close(lTime);
   }
 
   /**
-   * Rebroadcasts a query that has not been seen before, and delivers it if its filters match this member. `raw` is its
-   * received encoding, or undefined for this member's own query.
+   * Rebroadcasts a query that has not been seen before. If its filters match this member, sends an ack if one was
+   * requested, and delivers the query. `raw` is its received encoding, or undefined for this member's own query.
    */
   receive(query: QueryMessage, raw: Uint8Array | undefined): void {
     const { queues, swim, timers, effects, tags } = this.#setup;

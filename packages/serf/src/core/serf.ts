@@ -50,6 +50,9 @@ export interface ClockTimes {
  * A member of a Serf pool, without sockets or a clock. Call `tick` at `planTick()`, and `step` for each message. Then
  * process the effects that `take` returns. All calls are synchronous. With the same calls and random numbers, the
  * results are the same.
+ *
+ * It has two layers. The lower layer (`Swim`) detects which members are up. The upper layer (Serf) adds user events,
+ * queries, and intents, which announce that a member is joining or leaving.
  */
 export class SerfCore {
   readonly #setup: SerfCoreSetup;
@@ -189,7 +192,7 @@ export class SerfCore {
     this.#swim.step(from, message);
   }
 
-  /** The member responded to a ping over a stream. */
+  /** Reports that a probed member has responded to the ping over a stream with this sequence number. */
   streamAck(nowMs: number, seqNo: number): void {
     this.#setTime(nowMs);
     this.#swim.onStreamAck(seqNo);
@@ -344,6 +347,7 @@ export class SerfCore {
     return this.#delegate.relays;
   }
 
+  /** The lengths of the gossip queues. Claims are the alive, suspect and dead messages of the lower layer. */
   get queueLengths(): { claims: number; intents: number; queries: number; events: number } {
     const { intents, queries, events } = this.#queues;
     return {

@@ -26,6 +26,7 @@ export class UnknownMembers {
   /** Schedules a state exchange with the sender if it is unknown. Call it for each received ping. */
   onPing({ node, source, sourceNode }: Ping): void {
     const { table, timers, timing, nowMs, effects } = this.#context;
+    // Consider only a ping that addresses this member by name and identifies its sender.
     if (this.#timer !== undefined || node === '' || source === undefined || !sourceNode) return;
     const isUnknown = (): boolean => table.get(sourceNode) === undefined && table.size < timing.maxMembers;
     if (!isUnknown()) return;

@@ -24,7 +24,10 @@ export interface SessionSetup {
   readonly queries: QueryRegistry;
 }
 
-/** The connection of one RPC client. */
+/**
+ * Serves one client of the Serf agent's RPC protocol. After the handshake and any authentication, it runs the client's
+ * commands and sends its event and log streams. Every reply carries the sequence number (`seq`) of its request.
+ */
 export class RpcSession {
   readonly #setup: SessionSetup;
   readonly #socket: Socket;
@@ -219,6 +222,7 @@ export class RpcSession {
     this.#send(writeKeyReport(startReply(seq, error), report));
   }
 
+  /** Writes a reply, and disconnects the client if too much output is waiting for it. */
   #send(out: MsgpackWriter): void {
     if (this.#socket.destroyed) return;
     this.#socket.write(out.copy());

@@ -2,7 +2,7 @@ import { unreachable } from '@dcache/base';
 import { maxLamportTime } from '../core/lamport.js';
 import type { Endpoint, QueryFilter, QueryMessage, QueryResponse, Relay, SerfMessage } from '../core/message.js';
 import { MsgpackReader, MsgpackWriter, WireError } from './msgpack.js';
-import { maxNameBytes } from './swim-message.js';
+import { maxReceivedNameLength } from './swim-message.js';
 
 // Append only: these numbers are part of the wire protocol.
 export const SerfType = {
@@ -77,7 +77,7 @@ export function decodeSerf(bytes: Uint8Array): SerfMessage {
         else return false;
         return true;
       });
-      if (node === '' || node.length > maxNameBytes)
+      if (node === '' || node.length > maxReceivedNameLength)
         throw new WireError(`intent has an invalid member name of ${node.length} characters`);
       return type === SerfType.join ? { type: 'join', lTime, node } : { type: 'leave', lTime, node, prune };
     }

@@ -27,8 +27,8 @@ const maxUint32 = 0xffff_ffff;
 /** The highest value of `NodeState`. */
 const maxNodeState = 3;
 const noBytes: Uint8Array = new Uint8Array(0);
-/** Maximum length of a member name, checked after decoding. The host name of an agent is shorter than 256 bytes. */
-export const maxNameBytes = 1024;
+/** Maximum length of a decoded member name, in characters. The host name of an agent is shorter than 256 bytes. */
+export const maxReceivedNameLength = 1024;
 
 type MembershipMessage = Exclude<SwimMessage, { type: 'user' }>;
 
@@ -204,8 +204,8 @@ function decodeAccusation(reader: MsgpackReader, type: 'suspect' | 'dead'): Clai
 }
 
 function checkName(name: string): void {
-  if (name === '' || name.length > maxNameBytes)
-    throw new WireError(`member name must be 1 to ${maxNameBytes} characters, got ${name.length}`);
+  if (name === '' || name.length > maxReceivedNameLength)
+    throw new WireError(`member name must be 1 to ${maxReceivedNameLength} characters, got ${name.length}`);
 }
 
 /** Reads the optional `SourceAddr`, `SourceNode` and `SourcePort` fields. The address is used only if it has a port. */

@@ -55,8 +55,11 @@ export interface CollectionsView {
 }
 
 /**
- * Manages an engine's collections. Small collections are packed into their entries' values. Large collections are
- * stored in trees, which this object owns.
+ * Manages an engine's collections: it opens, creates, combines, copies and encodes them, and estimates their growth.
+ * Small collections are packed into their entries' values. Large collections are stored in trees, which this object
+ * owns and frees.
+ *
+ * Methods that return `Steps` yield regularly, so that the caller can spread long work over several event loop turns.
  */
 export class Collections implements TreeMemory {
   readonly memory: PageMemory;

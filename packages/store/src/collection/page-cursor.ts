@@ -26,7 +26,7 @@ export class PageCursor {
   protected halves: Uint16Array = new Uint16Array(0);
   /** The byte offset of the selected page in its segment. */
   protected base = 0;
-  /** The position of the page in `halves`. */
+  /** The position of the selected page in `halves`. */
   #pageWordAt = 0;
   /** The segment that contains the selected page. `keyAt` and `valueAt` are offsets into it. */
   bytes: Uint8Array = noBytes;
@@ -205,19 +205,19 @@ export class PageCursor {
    * stay, and whether the new item goes to the right page. The halves are about equal, so each has room for an item of
    * half a page.
    */
-  protected splitPoint(index: number, bytes: number): readonly [cut: number, isRight: boolean] {
+  protected splitPoint(index: number, bytes: number): readonly [keptCount: number, goesToRightPage: boolean] {
     const halfBytes = (this.memory.pageBytes - PAGE_HEADER_BYTES - this.freeBytes + bytes) / 2;
-    let isRight = true;
+    let goesToRightPage = true;
     let keptCount = 0;
     // Assign items to the left page in order, including the new item, until it holds half of the bytes.
     let leftBytes = 0;
     for (;;) {
-      const isNew = isRight && keptCount === index;
+      const isNew = goesToRightPage && keptCount === index;
       if (!isNew) this.selectItem(keptCount);
       const size = isNew ? bytes : itemBytes(this.keyBytes, this.valueBytes);
-      if (leftBytes + size / 2 >= halfBytes) return [keptCount, isRight];
+      if (leftBytes + size / 2 >= halfBytes) return [keptCount, goesToRightPage];
       leftBytes += size;
-      if (isNew) isRight = false;
+      if (isNew) goesToRightPage = false;
       else keptCount++;
     }
   }

@@ -34,7 +34,8 @@ interface HistoryHost {
 }
 
 /**
- * The keys that both queues have recently evicted, like the lists B1 and B2 of ARC (Megiddo and Modha, FAST 2003). A
+ * Measures which eviction queue needs more memory: the small queue, which holds new entries, or the main queue. It
+ * remembers the keys that both have recently evicted, like the lists B1 and B2 of ARC (Megiddo and Modha, FAST 2003). A
  * miss counts for the queue that evicted the key, if giving that queue the other queue's memory would have kept the
  * key.
  *
@@ -81,7 +82,10 @@ export class EvictionHistory {
     return this.#buckets === 0;
   }
 
-  /** Records an eviction. Call `forget` for the key first. */
+  /**
+   * Advances the queue's clock for an eviction, and records the key if it is in the sample. Call `forget` for the key
+   * first.
+   */
   add(hash: number, bytes: number, queue: Queue): void {
     const { maxBytes } = this.#host;
     this.#sampledMaxBytes = maxBytes;
@@ -113,7 +117,7 @@ export class EvictionHistory {
     const record = this.#words[at + 1]!;
     const isSmall = (record & IS_SMALL) !== 0;
     const age = ageOf(record, isSmall ? smallClock : mainClock);
-    // The key was written after the miss, and then evicted.
+    // This eviction happened after the miss, so it cannot be the cause.
     if (age < 0) return 0;
     if ((record & IS_COUNTED) === 0 && age <= this.#maxAge(isSmall)) {
       this.#words[at + 1] = record | IS_COUNTED | (weight > 1 ? IS_WEIGHTED : 0);

@@ -13,7 +13,7 @@ export const MISS_STRIDE = 61;
 export class MissSample {
   #count = 0;
 
-  /** Returns the number of misses that the next one represents, or 0 if it is not in the sample. */
+  /** Counts a miss. Returns the number of misses that it represents, or 0 if it is not in the sample. */
   nextWeight(): number {
     if (++this.#count <= EXACT_MISSES) return 1;
     if (this.#count < EXACT_MISSES + MISS_STRIDE) return 0;

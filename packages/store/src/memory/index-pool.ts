@@ -19,7 +19,9 @@ interface Retired {
 
 /**
  * Allocates the small arrays of the index from large slabs, which return to the system when their engine is collected
- * (docs/design/store.md#off-heap-memory). It uses the smallest free run that fits, and merges adjacent free runs.
+ * (docs/design/store.md#off-heap-memory). Such an array is called a block, and a run is a contiguous free range. The
+ * pool uses the smallest run that fits, and merges adjacent runs. It delays the reuse of a block that an open snapshot
+ * view may still read (see `retire`).
  *
  * An address counts units across all slabs. One address after each slab is unused, so that no run spans two slabs.
  */

@@ -51,7 +51,7 @@ export class Arena implements SegmentOwner {
   readonly #freeNumbers: number[] = [];
   /** Free segments that are already shared with other threads. */
   readonly #spareSegments: Uint8Array[] = [];
-  /** Segments without records that a view may still read, with their epochs. */
+  /** Segments without records that a view may still read, with the epochs in which they were opened and released. */
   readonly #retiredSegments: (readonly [bytes: Uint8Array, birth: number, end: number])[] = [];
   readonly #pool: SegmentPool;
   /** The segment that each `Stream` is filling. */
@@ -130,6 +130,7 @@ export class Arena implements SegmentOwner {
       const newSegment = this.#open(this.#allocate(), /* isDedicated */ false);
       this.#standardSegmentCount++;
       this.#activeSegments[stream] = newSegment;
+      // `free` never releases an active segment, so release the previous one now if it has no live records.
       if (activeSegment !== NO_SEGMENT && this.#liveBytesBySegment[activeSegment] === 0) this.#release(activeSegment);
       activeSegment = newSegment;
     }
@@ -188,8 +189,9 @@ export class Arena implements SegmentOwner {
   }
 
   /**
-   * The full segment with the fewest live bytes, or -1 if emptying it would free less than an eighth of it. Visits all
-   * segments. Called once for each segment that compaction empties.
+   * Returns the segment with the fewest live bytes, or -1 if emptying it would free less than an eighth of it. Skips
+   * dedicated buffers, and segments that a stream is filling or a view can see. Visits all segments, but is called only
+   * once for each segment that compaction empties.
    */
   findEmptiestSegment(): number {
     let best = NO_SEGMENT;
@@ -240,7 +242,7 @@ export class Arena implements SegmentOwner {
     }
   }
 
-  /** Returns the next available segment number. Throws a RangeError if all numbers are in use. */
+  /** Returns the next available segment number without taking it. Throws a RangeError if all numbers are in use. */
   #nextNumber(): number {
     const segment = this.#freeNumbers.at(-1) ?? this.bytes.length;
     if (segment >= maxSegments(this.segmentBytes))
