@@ -82,7 +82,7 @@ test('leadership can be transferred to a node by name', ofCluster, async () => {
   assert.deepEqual(await cli(['transfer-leadership', next.name]), [0, `${next.name} is now the leader\n`, '']);
   const [code, , stderr] = await cli(['transfer-leadership', 'nobody']);
   assert.equal(code, 3);
-  assert.match(stderr, /no voter is named nobody \[not-found\]\n$/);
+  assert.match(stderr, /nobody is not a voter in this cluster \[not-found\]\n$/);
 });
 
 test('bench measures reads and writes', async () => {

@@ -153,8 +153,8 @@ export function saveConsumer(
 const maxDeliveryBytes = 8 * 1_048_576;
 
 /**
- * Whether a delivery may need to exceed the memory limit. That costs a separate log entry, so it is avoided if
- * possible.
+ * Whether a delivery may need to exceed the memory limit. Exceeding the limit costs a separate log entry, so the
+ * caller asks for permission only if the cache is almost full.
  */
 function isAlmostFull({ server }: Entries): boolean {
   const { eviction, usage } = server.data;

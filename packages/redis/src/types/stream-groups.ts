@@ -41,7 +41,10 @@ export function requireGroup(
   return [stream, group];
 }
 
-/** Returns the entries-read counter for a group positioned at `id`, or undefined if deletions make it unknown. */
+/**
+ * Returns the entries-read counter for a group positioned at `id`. As in Redis, it can be derived only at the two ends
+ * of the stream, and is otherwise undefined.
+ */
 export function entriesReadAt(stream: Stream, id: StreamId): number | undefined {
   const { added, lastId, highestDeletedId } = stream.metadata;
   if (added === 0) return 0;
@@ -136,7 +139,7 @@ function requireXgroupTarget([, , key, groupName]: Arguments, entries: Entries):
   return [stream, group];
 }
 
-/** `XGROUP DELCONSUMER` runs in rounds, so that it does not block other clients. Each removes this many entries. */
+/** Pending entries removed per round. `XGROUP DELCONSUMER` runs in rounds, so that it does not block other clients. */
 const entriesPerRound = 1_000;
 
 /** Removes up to `maxCount` of a consumer's pending entries, and the consumer itself once none remain. */

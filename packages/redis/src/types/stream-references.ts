@@ -8,12 +8,12 @@ export const modeSyntax = '[KEEPREF | DELREF | ACKED]';
 
 /**
  * Removes up to `count` of the oldest entries, stopping at ID `to`. `mode` is one of `referenceModes`, and defaults to
- * KEEPREF. Returns how many entries were removed.
+ * KEEPREF. Returns how many entries were removed. The stream must have at least `count` entries up to `to`.
  */
 export function removeOldest(stream: Stream, mode: string | undefined, count: number, to: StreamId): number {
   const groups = mode === 'ACKED' || mode === 'DELREF' ? stream.groups : [];
   if (mode === 'ACKED' && groups.length > 0) return removeAcknowledged(stream, count, to);
-  // `groups` is empty unless DELREF must remove their pending entries.
+  // With DELREF, also remove the groups' pending entries. In all other cases, `groups` is empty here.
   let remaining = count;
   for (const id of groups.length > 0 ? stream.ids(0n, to) : []) {
     if (remaining-- === 0) break;

@@ -67,7 +67,7 @@ export function updateCommand(key: Uint8Array, update: Update, condition?: Condi
 /** The index of SET's first option, after the key and value. */
 const firstSetOptionAt = 3;
 
-/** Whether SET has one of these options. Each must have at most four letters, as longer arguments are not decoded. */
+/** Whether SET has any of `options`. Only names of up to four letters work, as longer arguments are not decoded. */
 function hasSetOption(args: Arguments, ...options: readonly string[]): boolean {
   for (let at = firstSetOptionAt; at < args.length; at++)
     if (args[at]!.length <= 4 && options.includes(keywordOf(args[at]))) return true;

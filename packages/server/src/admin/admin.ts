@@ -183,7 +183,7 @@ export class Admin implements AdminHandler {
         if (existingKeyCount > 0 && stateMachine.eviction === 'none' && liveBytes > restoreSizeMargin * maxBytes)
           throw new DcacheError(
             'too-large',
-            `the snapshot needs ${liveBytes} bytes, but the memory limit is ${maxBytes}; nothing was deleted; raise the limit with CONFIG SET maxmemory`,
+            `the snapshot requires ${liveBytes} bytes, but the memory limit is ${maxBytes}; nothing was deleted; raise the limit with CONFIG SET maxmemory`,
           );
         const restore = new SnapshotRestore({
           write: (command) => router.write(command),
@@ -231,8 +231,8 @@ export class Admin implements AdminHandler {
   }
 
   /**
-   * Removes a dead member. A live member would rejoin immediately, and must leave by itself. This also marks the node
-   * as left in gossip, so that it is not reported as lost, even if the leader has already removed it.
+   * Removes a dead member from Raft, unless the leader has already done so. Also marks a failed member as left in
+   * gossip, so that it is no longer reported as lost. Rejects for a live member, which would rejoin immediately.
    */
   async #removeDead(name: string): Promise<void> {
     const { log, membership, lostNodes } = await this.#admitRequest();
@@ -242,7 +242,7 @@ export class Admin implements AdminHandler {
       .observeGossip()
       .find((member) => (id === undefined ? member.name === name && member.cluster === cluster : member.raftId === id));
     const hasFailed = gossipMember?.status === 'failed' || lostNodes.list().includes(name);
-    if (id === undefined && !hasFailed) throw new DcacheError('not-found', `no member is named ${name}`);
+    if (id === undefined && !hasFailed) throw new DcacheError('not-found', `${name} is not a member of this cluster`);
     if (gossipMember?.status === 'alive')
       throw new DcacheError(
         'precondition-failed',
@@ -266,7 +266,7 @@ export class Admin implements AdminHandler {
   #requireVoterId(name: string, log: ReplicatedLog): number {
     const id = this.#findMemberId(name, log);
     if (id === undefined || !log.status().confState.voters.includes(id))
-      throw new DcacheError('not-found', `no voter is named ${name}`);
+      throw new DcacheError('not-found', `${name} is not a voter in this cluster`);
     return id;
   }
 

@@ -16,8 +16,8 @@ export function rescueAfterApplyError(error: Error, store: Store, dataDir: strin
 }
 
 /**
- * Saves the data of an in-memory node that yields to another cluster, which may be missing its clients' writes. Adds
- * the file's path to the message of `error`, and returns that error.
+ * Saves an in-memory node's data before the node yields to another cluster, because that cluster may lack the writes
+ * of this node's clients. Adds the file's path to the message of `error`, and returns that error.
  */
 export function rescueBeforeYielding(error: Error, store: Store, dataDir: string): Error {
   error.message += `. This node has no log on disk; ${rescue(store, dataDir)}`;

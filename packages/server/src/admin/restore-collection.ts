@@ -35,9 +35,10 @@ export interface SavedCollection {
 
 /**
  * Restores a collection from a snapshot, unless its key exists. A large collection is built under a temporary key and
- * then renamed, so that clients never see it incomplete. `disturbed` means that the temporary key was changed, deleted
- * or evicted in the meantime, or that the target key now exists. `skipped` means that an item is too large, or
- * that a write was rejected for another reason, which includes a small collection whose key exists.
+ * then renamed, so that clients never see it incomplete. If the collection is not restored, the result is:
+ *
+ * - `disturbed` if the temporary key was changed, deleted or evicted, or the key of a large collection exists.
+ * - `skipped` if an item is too large, the key of a small collection exists, or a write failed for another reason.
  */
 export async function restoreCollection(
   source: SavedCollection,

@@ -119,7 +119,7 @@ export class SnapshotRestore {
     await this.#sendWithRetries({ type: CommandType.closeSession, id: session }).catch(() => {
       // The session expires by itself.
     });
-    // The estimate also includes entries that were rejected or that clients have deleted, so cap it.
+    // `#countEvicted` also counts entries that were rejected or that clients have deleted, so cap its result.
     const evicted = Math.min(restored, await this.#countEvicted(source, evictionsBefore));
     return { restored: restored - evicted, expired, skipped, evicted };
   }
@@ -154,7 +154,7 @@ export class SnapshotRestore {
     for (let attempt = 1; attempt <= maxCollectionAttempts; attempt++) {
       const outcome = await restoreCollection(source, maxValueBytes, (command) => this.#writeInSession(command));
       // `disturbed` means that the temporary key was changed or evicted, or that a client has created the target key.
-      // Only the first case is retried.
+      // Retry only if the target key is still missing.
       if (outcome !== 'disturbed') return outcome === 'restored';
       const store = await waitForStore();
       if (store.has(source.key)) return false;
@@ -201,8 +201,8 @@ export class SnapshotRestore {
     try {
       await this.#writeInSession(command);
     } catch (error) {
-      // Clear early only if the keys to be replaced are using the space. After any other error, they must remain
-      // intact.
+      // If the cache is full of keys that the restore will replace, delete them now to make room. After any other
+      // error, the keys must remain intact.
       if (!replace || !(error instanceof DcacheError) || error.code !== 'full') throw error;
       await this.#writeInSession({ type: CommandType.clear });
       await this.#writeInSession(command);

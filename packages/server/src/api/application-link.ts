@@ -47,7 +47,10 @@ export class ApplicationLink {
     if (portsThatRequestedStore.has(port)) this.#shareStore();
   }
 
-  /** Static, so that the listener does not keep the first link and its store alive. */
+  /**
+   * Passes the port's messages to its latest link. This method is static, so that the listener does not keep the first
+   * link and its store alive.
+   */
   static #listen(port: MessagePort): void {
     port.on('message', (message: ToNode) => links.get(port)!.#onMessage(message));
   }

@@ -28,7 +28,8 @@ export type KeyScan = Pick<KeyPages, 'page'>;
 
 /**
  * Lists keys by prefix, with bounded work per page. A cursor is a position in key hash order, so it remains valid after
- * writes and on every node. It also identifies the hash order, because it would skip keys in another cluster.
+ * writes and on every node. Another cluster hashes keys differently, so the same position would skip keys there. The
+ * cursor therefore also identifies the hash order.
  */
 export class KeyPages {
   readonly #cache: ScannedCache;

@@ -3,14 +3,14 @@ import { endWith, settingName } from '@dcache/base';
 import { http1 } from '@dcache/mux';
 import { formatErrorResponse } from './http/responses.js';
 
-/** Whether a client connected to a loopback address. An IPv6 socket reports IPv4 loopback as `::ffff:127.0.0.1`. */
+/** Whether a client connected to 127.0.0.1 or ::1. An IPv6 socket reports 127.0.0.1 as `::ffff:127.0.0.1`. */
 export function isFromThisMachine({ localAddress = '' }: Socket): boolean {
   return ['127.0.0.1', '::ffff:127.0.0.1', '::1'].includes(localAddress);
 }
 
 /**
- * Tells a client that TLS is required, and closes the connection. Replies in HTTP or RESP, depending on its first
- * bytes.
+ * Tells a client that TLS is required, and closes the connection. Replies in HTTP or RESP, depending on the client's
+ * first bytes.
  */
 export function refusePlain(socket: Socket): void {
   const rule = `this node requires TLS for remote clients (${settingName('tls-only')}); connect to its client port with`;

@@ -1,7 +1,7 @@
 /** Time that large requests may take in one event loop turn, in milliseconds. */
 const sliceMs = 10;
 
-/** Work on more than this many bytes waits in the queue for long requests. */
+/** A waiting request that processes more than this many bytes goes into `#longQueue` instead of `#shortQueue`. */
 const maxShortRequestBytes = 2_097_152;
 
 /**
@@ -10,8 +10,8 @@ const maxShortRequestBytes = 2_097_152;
  */
 export class TimeSlices {
   /**
-   * Waiting requests are split by size into short and long ones. The queues take turns, so that a short request never
-   * waits for the whole long queue.
+   * The large requests that are waiting for a turn, divided by size at `maxShortRequestBytes`. The two queues
+   * alternate, so that a moderately large request never waits for all of the very large ones.
    */
   readonly #shortQueue: (() => void)[] = [];
   readonly #longQueue: (() => void)[] = [];

@@ -48,8 +48,8 @@ export class WaitingClients {
   };
 
   /**
-   * Holds a connection until a node can serve it. A slow connection may arrive after the replacement is already
-   * serving.
+   * Holds a connection until a node can serve it. If the failover has already ended and the replacement node is
+   * serving, the connection is passed to that node immediately.
    */
   readonly keep = (socket: Socket): void => {
     const drop = (): void => {

@@ -22,8 +22,8 @@ export interface BackupHooks {
   /** Whether Redis clients wait during a failover, because they have no other node to go to. Default false. */
   readonly holdsClients?: boolean;
   /**
-   * Whether the application has already used this data directory through another process, and so is not a new
-   * deployment.
+   * Whether this process has already served clients, either by hosting a node or by relaying to another process's node.
+   * If so, it is not a new deployment, and does not request a handover of the backup. Default false.
    */
   readonly hasServed?: boolean;
   /** Called on the leader after each upload, and once per interval while uploads are failing or delayed. */

@@ -30,7 +30,7 @@ export function withErrorTrailers(error: StatusError, path = ''): StatusError {
     ...error.metadata?.getMap(),
     ...errorTrailers(code, error.fault === 'too-late' ? 'too-late' : 'unfinished'),
   };
-  // `DcacheError` extends the message of an unknown outcome.
+  // For an unknown outcome, `DcacheError` adds a note that the write may or may not have been applied.
   const details = code === 'unknown-outcome' ? new DcacheError(code, error.details ?? '').message : error.details;
   return { ...error, ...(details !== undefined && { details }), metadata: { getMap: () => trailers } };
 }

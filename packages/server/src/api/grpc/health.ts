@@ -108,7 +108,8 @@ function asLibraryServer(server: GrpcServer): Server {
 }
 
 /**
- * Limits a service's request size. A value-sized message can have millions of fields, whose decoding blocks the node.
+ * Limits a service's request size. The server's general limit allows for the largest value, and a message of that size
+ * can have millions of fields. Decoding them would block the node.
  */
 function withRequestSizeLimit(service: Service): Service {
   const limitedMethods = Object.entries(service).map(([name, method]) => {

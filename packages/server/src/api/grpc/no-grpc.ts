@@ -7,7 +7,10 @@ const trailers = {
   [reasonMetadata]: 'grpc-disabled' satisfies FailureReason,
 };
 
-/** Fails each call on this connection with `details`. The code lets a client try another node, which may serve gRPC. */
+/**
+ * Fails each call on this connection with the message `details`. The status is UNAVAILABLE, so that the client tries
+ * another node, which may serve gRPC.
+ */
 export function failAllCalls(socket: Socket, details: string): void {
   const metadata = { getMap: () => trailers };
   const server = new GrpcServer({

@@ -49,7 +49,10 @@ export class RecentReads {
     while (this.#bytes > this.#maxBytes) this.#remove(this.#sessions.oldestKey()!);
   }
 
-  /** Returns no results if the batch is unknown, or if `admit` throws because there is no memory to send them. */
+  /**
+   * Returns a batch's stored results, after reserving memory for them with `admit`. Returns an empty array if the batch
+   * is unknown, or if `admit` throws because there is no memory.
+   */
   get({ session, sequence }: SessionStamp, admit: (bytes: number) => void): readonly ReadResult[] {
     const batch = this.#sessions.get(session)?.find((stored) => stored.sequence === sequence);
     if (!batch) return [];

@@ -174,7 +174,8 @@ export function toServiceError(
 ): StatusError & { readonly metadata: CallMetadata } & Error {
   const error = toDcacheError(thrown);
   if (error.code === 'internal') logger.error({ err: thrown }, 'gRPC call failed');
-  // While its client is connected, a handler times out only waiting for a leader. The gRPC server ends other waits.
+  // Report `no-leader` as the reason for a timeout. While the client is connected, a handler times out only when it is
+  // waiting for a leader. The gRPC server itself reports all other timeouts.
   const metadata = new CallMetadata(Object.entries(errorTrailers(error.code, 'no-leader')).flat());
   return Object.assign(new Error(error.message), { code: error.grpcStatus, details: error.message, metadata });
 }

@@ -109,7 +109,7 @@ test('a client that sends requests without reading answers is disconnected, and 
   await client.closed();
   await until('it is gone', () => mux.stats().open === 0);
   assert.equal(reads, 16);
-  assert.deepEqual(warnings, ['more than 1000 pending requests'], 'the log has it once');
+  assert.deepEqual(warnings, ['closed an HTTP connection with more than 1000 pending requests'], 'the log has it once');
 });
 
 test('values for pipelined requests are read only as fast as the client receives them', async () => {

@@ -69,7 +69,7 @@ export interface HttpExchange {
 /** A body up to this size is joined with its headers, which is cheaper than a second buffer in the system call. */
 export const maxInlineBodyBytes = 4_096;
 
-/** A larger body is sent in parts of this many bytes, so that a slow client's progress is visible. */
+/** A body that exceeds this size is sent in parts of this size, so that a slow client's progress is visible. */
 const partBytes = 262_144;
 
 /** Splits a large body into parts. Returns undefined if the body is sent in one piece. */
@@ -89,8 +89,8 @@ export class NodeExchange implements HttpExchange {
   #reservation: ResponseReservation | undefined;
 
   /**
-   * `decideClose` is told whether the response has `Connection: close`, and returns whether the connection closes after
-   * it.
+   * `decideClose` is called before the response is sent, and is told whether it has `Connection: close`. If it returns
+   * true, the connection closes after the response, even without that header.
    */
   constructor(
     request: IncomingMessage,

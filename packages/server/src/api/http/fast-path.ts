@@ -9,11 +9,9 @@ import {
 import { PlainRequestParser } from './plain-request.js';
 import { keepAliveEndingOf } from './responses.js';
 
-/**
- * A request that is still incomplete after this time moves to `node:http`, which has its own timeouts.
- */
+/** A request that is still incomplete after this time moves to `node:http`, which has its own timeouts. */
 const incompleteTimeoutMs = 1_000;
-/** Interval of the check for such requests, in milliseconds. */
+/** Interval of the check for incomplete requests, in milliseconds. */
 const incompleteCheckMs = 1_000;
 
 /**

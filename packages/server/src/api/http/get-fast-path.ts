@@ -77,7 +77,7 @@ const generalPathHeaders = ['if-match', 'if-none-match', 'origin'] as const;
 
 /**
  * Serves most GETs by building the response as a single string. It handles requests for small values whose headers do
- * not affect the response. The general path handles all others.
+ * not affect the response. The general path (`HttpService`) handles all others.
  */
 export class HttpGetFastPath {
   readonly #options: HttpGetOptions;
@@ -92,8 +92,9 @@ export class HttpGetFastPath {
   }
 
   /**
-   * Returns the response to a request in `bytes`, `later` if `client` will receive it, or undefined if the request
-   * needs the general path. If `view` has the right consistency level, it is read without waiting.
+   * Tries to serve the GET request in `bytes`. Returns the response if it is ready, `later` if `client.settle` will be
+   * called instead, or undefined if the request needs the general path. If `view` was opened for the same query string,
+   * the key is read from that view without waiting.
    */
   tryRead(
     { target, lines, start }: PlainRequest,

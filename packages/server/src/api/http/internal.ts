@@ -12,7 +12,7 @@ export interface InternalResponse {
   /** Sent as JSON, if there is no `content`. */
   readonly body?: unknown;
   readonly content?: ResponseBody;
-  /** Additional headers. They override those that forbid caching of JSON. */
+  /** Additional headers. They override the defaults, which declare the body as JSON and forbid caching. */
   readonly headers?: Readonly<Record<string, string>>;
 }
 
@@ -27,7 +27,7 @@ export interface Diagnostics {
   overview(): Overview;
   /** Returns the backup's state. On a follower, this reads the object store. */
   backupState?(): Promise<ServerStatus['backup']>;
-  /** Undefined if the node does not hold the data itself. */
+  /** Returns the memory usage by key group, for `/-/memory`. Undefined if the node does not hold the data itself. */
   keyGroups?(): Promise<KeyGroups | undefined>;
   /** Returns the metrics in the Prometheus text format, along with the media type. */
   metrics(): Promise<{ readonly text: string; readonly type: string }>;

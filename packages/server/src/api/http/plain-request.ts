@@ -61,7 +61,7 @@ export class PlainRequest {
 const maxHeadBytes = 16_384;
 const maxHeaders = 64;
 
-/** GET, HEAD and DELETE have no body here. POST and PUT need a Content-Length. */
+/** The methods that this parser accepts. `body` requires a Content-Length, and `no body` allows only an empty body. */
 const bodyRules: Readonly<Record<string, 'no body' | 'body'>> = {
   GET: 'no body',
   HEAD: 'no body',
@@ -102,7 +102,7 @@ const tokenPattern = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
 const visibleAsciiPattern = /^[!-~]+$/;
 const valuePattern = /^(?:[!-~](?:[ -~]*[!-~])?)?$/;
 
-/** Trims spaces and tabs. A regular expression would try a match at each space within the text. */
+/** Trims spaces and tabs. A regular expression would be slower, as it would try a match at each inner space. */
 function trimWhitespace(text: string, from: number, to: number): string {
   let start = from;
   let end = to;

@@ -6,8 +6,8 @@ import type { HttpExchange, ResponseHeaders } from '../http/exchange.js';
 
 /**
  * A body longer than this many characters is streamed, and its connection closes afterwards. Up to this length, the
- * buffered text does not count toward the shared budget, because requests that hold memory while their next reply waits
- * for more could deadlock.
+ * buffered text does not count toward the shared response budget. If it did, requests could deadlock, each holding
+ * memory for its earlier replies while waiting for more memory for its next reply.
  */
 const maxBufferedLength = 262_144;
 /** Interval between the keep-alive comments that stop proxies from closing a subscription, in milliseconds. */

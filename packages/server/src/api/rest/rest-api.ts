@@ -101,7 +101,7 @@ export class RestApi {
     }
     const socket = new InnerSocket(exchange.client, this.#options.resources);
     this.#options.accept(socket as unknown as Socket);
-    // A half-close means that a subscriber has left. Other clients may half-close and still read their response.
+    // Treat a half-close as a disconnect only for a subscriber. Other clients may still read their response.
     const stopWatching = exchange.onClose(() => socket.destroy(), request.kind === 'events');
     try {
       // If a setup command fails, the client's commands must not run: they would use the wrong database, or run outside

@@ -76,8 +76,8 @@ export class AvailabilityMonitor {
     const now = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
     const remainingMs = Math.min(lease.checkRemainingMs(), leaderLeaseState === 'valid' ? Number.POSITIVE_INFINITY : 0);
     group.leaseTable.capExpiry({ monotonicMs: now.monotonicMs + remainingMs, wallMs: now.wallMs + remainingMs });
-    // Do not suspend in other states. A node that is about to become ready may already be the leader, and must run the
-    // tasks that followers send.
+    // Suspend the group only if the node is unavailable or the lease has expired. A node that is merely not ready yet
+    // may already be the leader, and must run the tasks that followers send.
     const mustSuspend = next.kind === 'unavailable' || next.reason === reasons.leaseExpired;
     group.suspend(mustSuspend ? next.reason : undefined);
     group.requests.hold(leaderLeaseState === 'confirming');

@@ -156,7 +156,8 @@ export class FailoverController {
   }
 
   /**
-   * Claims the backup (see `startFromBackup`). On failure, a standby is replaced, because it may be partly restored.
+   * Claims the backup (see `startFromBackup`). If a standby fails to do so, its state may be partly restored, so this
+   * node is replaced with an empty one. A new process fails to start instead, unless another cluster claimed first.
    */
   async claimBackup(cluster: string): Promise<boolean> {
     const { group, tasks, timing, clock } = this.#context;
@@ -207,7 +208,10 @@ export class FailoverController {
     return this.isStandby;
   }
 
-  /** Lets an operator declare the lost voters gone. Resolves after the failover, or rejects with a `DcacheError`. */
+  /**
+   * Allows a failover because an operator has confirmed that the lost voters will not return. Resolves once this node
+   * has retired in order to fail over, or rejects with a `DcacheError`.
+   */
   async permitFailover(): Promise<void> {
     const { group, chain, tasks, changes, timing } = this.#context;
     const preconditionError = (reason: string): Error =>
@@ -256,14 +260,14 @@ export class FailoverController {
     localNode.discover(this.#hasFoundCluster() ? [] : [...this.#probe.otherProbers, ...writerAddresses]);
   }
 
-  /** Whether discovery can stop. A leader is not enough, because Raft can reconnect before gossip does. */
+  /** Whether discovery can stop. Knowing a leader is not enough, because Raft can reconnect before gossip does. */
   #hasFoundCluster(): boolean {
     const { group, localNode, node } = this.#context;
     if (!isMemberWithLeader(this.#state)) return false;
     return !localNode.discovery || group.log.isLeader || localNode.membersOf(node.cluster()).length > 0;
   }
 
-  /** Returns the delay until the next poll, shortened to end with the failover timeout because clients are waiting. */
+  /** Returns the delay until the next poll. Clients are waiting, so a poll runs right after the failover timeout. */
   #pollIntervalMs(): number {
     const { pollMs } = this.#context.timing;
     const remainingMs = untilUnresponsiveMs(this.facts());

@@ -49,7 +49,8 @@ export class Handover {
     const { requester } = chain;
     if (!this.isSealed)
       logger.warn({ requester }, `cluster ${requester} requests a handover; this cluster no longer accepts writes`);
-    // Make the lease depend on the object store. Otherwise, losing access now would allow stale reads forever.
+    // From now on, only the object store can renew the lease. Otherwise, a leader that lost access to the object store
+    // would never notice its successor, and would serve stale reads forever.
     lease.expectProbe();
     // Withdraw an abandoned request. If the requester is still running, it will ask again.
     const isAbandoned =

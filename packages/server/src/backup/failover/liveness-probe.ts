@@ -65,7 +65,7 @@ export class LivenessProbe {
       this.#lastObservation = { ...noResult, ...observation };
       return;
     }
-    // Cap the time counted for a stall, because the same object store may have stalled the writer.
+    // Count at most two poll intervals. If the object store delayed this poll, it may also have delayed the writer.
     const elapsedMs = Math.min(nowMs - last.atMs, 2 * timing.pollMs);
     const probedMs = last.probedMs + elapsedMs;
     const hasNewHeartbeat = heartbeat !== last.heartbeat;
@@ -81,7 +81,8 @@ export class LivenessProbe {
   }
 
   /**
-   * Deletes the probe, so that the writer can stop its heartbeats. Never rejects: the writer also deletes stale probes.
+   * Deletes the probe, so that the writer can stop its heartbeats. Ignores errors, because the writer also deletes
+   * stale probes.
    */
   async end(): Promise<void> {
     this.reset();

@@ -37,9 +37,12 @@ export class LocationCheck {
   readonly #mismatched = new Set<number>();
   /** The members confirmed to share this node's location since they last connected. */
   readonly #confirmed = new Set<number>();
-  /** Members whose test object this node did not find. It may have been deleted, so this node's own test decides. */
+  /**
+   * The members whose test object this node did not find. That does not prove a mismatch, because the object may have
+   * been deleted, so this node checks these members with its own test object.
+   */
   readonly #suspects = new Set<number>();
-  /** When each member was last asked since it connected. */
+  /** When each member was last asked to look up a test object. A member's entry is deleted when it connects. */
   readonly #lastLookupAtMs = new Map<number, number>();
   #lastCheckAtMs = Number.NEGATIVE_INFINITY;
   #isChecking = false;

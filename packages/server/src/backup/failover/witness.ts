@@ -27,7 +27,7 @@ export class Witness {
   /** The last term in which this node was the leader, or requested the backup's vote as the most recent leader. */
   #ownTerm: number | undefined;
   #leaderChangedAtMs: number;
-  /** Whether this process was recently paused. It may be about to die, so it lets its partner ask first. */
+  /** Whether this process was recently paused. It may be about to die, so its partner may request the vote first. */
   #wasPaused = false;
   /** Whether conditional writes are atomic. Undefined until the object store has been tested. */
   #isAtomic: boolean | undefined;
@@ -84,7 +84,8 @@ export class Witness {
     // This read acts as a pre-vote: a node that cannot reach the object store does not raise its term.
     await chain.read();
     if (!this.#checkPartnerLost()) return;
-    // The read is valid for one lease. Later, the next record may have been pruned, or a standby may have taken over.
+    // Trust the read for only one lease period. After that, a newer record may have been written and already pruned, or
+    // a standby may have taken over.
     const isReadFresh = (): boolean => clock.monotonicMs() - readStartMs < timing.leaseMs;
     const { leaderTerm } = group.log;
     const hasNewLeader = (): boolean => group.hasLeader && group.log.leaderTerm !== leaderTerm;
@@ -136,7 +137,8 @@ export class Witness {
   }
 
   /**
-   * Whether this node was the latest leader. At most one of two voters is, as each election raises the other's term.
+   * Whether this node was the most recent leader. This is true on at most one of the two voters, because each election
+   * raises the other voter's term.
    */
   #isLastLeader(): boolean {
     return this.#context.group.log.status().term === this.#ownTerm;

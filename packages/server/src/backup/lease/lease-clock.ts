@@ -3,7 +3,7 @@ import type { Clock } from '@dcache/base';
 /** Smaller differences between the two clocks are treated as drift or measurement noise. */
 const noiseMs = 50;
 
-/** The clock for the writer's lease. It also tracks how far the process has run without being paused. */
+/** The clock for the writer's lease. It also keeps a steady time, which falls behind while the process is paused. */
 export class LeaseClock {
   /**
    * A time that tracks `nowMs` as long as ticks are punctual. It stops during a process pause, and also under CPU

@@ -39,8 +39,8 @@ interface Contact {
  * Tracks the members that could replace this cluster through the backup, and the last contact with each. A silent
  * member remains listed, even after its removal, until it returns or the object store shows that it is not probing.
  *
- * The list must survive elections and restarts, or each would start a new lease while a successor is serving. Followers
- * therefore copy it from the leader, and durable nodes store the IDs on disk.
+ * The list must survive elections and restarts. Otherwise, a new leader could start a new lease while a successor is
+ * serving. Followers therefore copy the list from the leader, and durable nodes store the IDs on disk.
  */
 export class PossibleSuccessors {
   readonly #contacts = new Map<number, Contact>();

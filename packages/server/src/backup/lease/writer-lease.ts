@@ -129,7 +129,10 @@ export class WriterLease {
     );
   }
 
-  /** Acts as if a probe had arrived. Both sides of a handover know that the other side may replace them. */
+  /**
+   * Acts as if a probe had arrived, so that only the object store can renew the lease. Both sides of a handover call
+   * this, because each knows that the other side may replace it.
+   */
   expectProbe(): void {
     this.#probe ??= {
       content: undefined,
@@ -162,8 +165,8 @@ export class WriterLease {
 
   /**
    * Renews an expired lease by adding a record. Heartbeats no longer help, because a standby may already be restoring
-   * the backup. A record stops it by taking the sequence number that its claim needs. `append` returns whether it added
-   * the record.
+   * the backup. A record stops the standby by taking the sequence number that its claim needs. `append` returns whether
+   * it added the record.
    */
   async regain(append: () => Promise<boolean>): Promise<boolean> {
     const sentAtMs = this.#leaseClock.nowMs();
