@@ -89,7 +89,7 @@ describe('a snapshot with an engine', { skip: noRedis }, () => {
 
   test('is not restored into an engine with keys in any database', async () => {
     await wires.get(front)!.pipeline([['FLUSHALL'], ['SELECT', '7'], ['SET', 'old', '1']]);
-    assert.match((await cli(front, 'snapshot-restore', file)).stderr, /the engine holds 1 keys/);
+    assert.match((await cli(front, 'snapshot-restore', file)).stderr, /the engine holds 1 key;/);
   });
 
   test('fails instead of leaving keys out', async () => {

@@ -10,7 +10,10 @@ export interface Timing {
   readonly pollMs: number;
   /** Polling interval for everything else while idle. It is longer because each read costs money. */
   readonly idlePollMs: number;
-  /** Interval between probes and between heartbeats. Losing one of them is harmless. */
+  /**
+   * Interval of a standby's probes and of the writer's heartbeats. It is short enough that one lost probe or heartbeat
+   * causes no failover.
+   */
   readonly signalMs: number;
   /** Lease duration. It ends before a standby's failover timeout, even if their clock rates differ by 10%. */
   readonly leaseMs: number;
@@ -31,6 +34,7 @@ export interface Timing {
 function clamp(value: number, min: number, max: number): number {
   return Math.max(min, Math.min(value, max));
 }
+
 /** Derives all intervals and timeouts from the backup options. */
 export function timingOf({ backupIntervalMs, backupMaxAgeMs, backupTakeoverMs: takeoverMs }: ResolvedOptions): Timing {
   // A maximum age of 0 means that there is no limit.

@@ -30,7 +30,7 @@ export class BackupWarning {
     this.#logger.warn(
       {},
       `the backup ${this.#options.backup} is on the same volume as the data directory, with ` +
-        `${formatMib(usableBytes)} left for the data. It keeps every write for the retention period, so it can ` +
+        `${formatMib(usableBytes)} left for the data. The backup keeps every write for the retention period, so it can ` +
         'fill the volume and cause writes to fail; move it to another volume or to s3://, or shorten ' +
         settingName('backup-retention'),
     );

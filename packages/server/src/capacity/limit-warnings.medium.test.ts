@@ -24,7 +24,7 @@ function said(
 
 test('if the given limits differ from those of the cluster, one warning names them', () => {
   assert.deepEqual(said({ maxBytes: 2 ** 30 }, founded, founded), [
-    'the cluster has --max-bytes 67108864; --max-bytes 1073741824 on this node has no effect, because only a new cluster uses it; use CONFIG SET to change a running cluster',
+    'the cluster has --max-bytes 67108864; --max-bytes 1073741824 on this node has no effect, because this setting applies only to a new cluster; use CONFIG SET to change a running cluster',
   ]);
   assert.match(
     said({ maxBytes: 2 ** 30, eviction: 'fifo' }, founded)[0]!,

@@ -61,10 +61,10 @@ export class LimitWarnings {
     this.#loggedLimits = storedLimits;
     if (mismatches.length === 0) return;
     const verb = mismatches.length > 1 ? 'have' : 'has';
-    const pronoun = mismatches.length > 1 ? 'these' : 'it';
+    const subject = mismatches.length > 1 ? 'these settings apply' : 'this setting applies';
     this.#logger.warn(
       { id, maxBytes, eviction },
-      `the cluster has ${storedLimits}; ${ownLimits} on this node ${verb} no effect, because only a new cluster uses ${pronoun}; use CONFIG SET to change a running cluster`,
+      `the cluster has ${storedLimits}; ${ownLimits} on this node ${verb} no effect, because ${subject} only to a new cluster; use CONFIG SET to change a running cluster`,
     );
   }
 }

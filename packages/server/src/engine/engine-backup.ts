@@ -124,7 +124,7 @@ export class EngineBackup {
     if (!isStored || !this.#isWithinLimit())
       throw new DcacheError(
         'too-large',
-        `the engine holds more than ${this.#maxBytes} bytes, which exceeds this node's --max-bytes`,
+        `the engine holds more than ${this.#maxBytes} bytes, the limit set by this node's --max-bytes`,
       );
   }
 

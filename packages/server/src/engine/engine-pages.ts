@@ -33,8 +33,9 @@ export class EnginePages implements KeyScan {
       const [nextCursor, scannedKeys] = await scanNode(node, engineCursor, prefix, scanCount);
       const keys = scannedKeys.filter((key) => !returned.has(fingerprintOf(key)));
       const remaining = limit - pageKeys.length;
-      // The engine can return more keys than requested. Leave them for the next page, or retry with a smaller count. As
-      // a last resort, return some of them and record those in the cursor.
+      // The engine can return more keys than fit in this page. If the page already has keys, leave this batch for the
+      // next page. Otherwise, retry with a smaller count. As a last resort, return part of the batch, and record the
+      // returned keys in the cursor.
       if (keys.length > remaining) {
         if (pageKeys.length > 0) break;
         if (scanCount > 1) {

@@ -58,7 +58,7 @@ export class EngineRestore {
     if (replaced > 0 && !replace)
       throw new DcacheError(
         'precondition-failed',
-        `the engine holds ${replaced} keys; restore into an empty engine, or replace the existing data`,
+        `the engine holds ${replaced} ${replaced === 1 ? 'key' : 'keys'}; restore into an empty engine, or replace the existing data`,
       );
     // Validate before deleting anything.
     await this.#checkDatabases();
@@ -102,7 +102,7 @@ export class EngineRestore {
       if (!(error.cause instanceof EngineError)) throw error;
       throw new DcacheError(
         'unsupported',
-        `the snapshot has keys in database ${highestDatabase}, which the engine does not have (${error.cause.message}); nothing was done; move them to database 0 before saving`,
+        `the snapshot has keys in database ${highestDatabase}, which the engine does not have (${error.cause.message}); nothing was done; move the keys to database 0 before saving the snapshot`,
       );
     });
   }
@@ -186,6 +186,6 @@ function withVersionAdvice(subject: string, error: Error): Error {
   if (!(error instanceof DcacheError) || error.code !== 'internal') return error;
   return new DcacheError(
     'unsupported',
-    `${subject} cannot be restored: ${error.message}; streams and functions need Valkey, or Redis 7, and expiring fields need Redis 7.4`,
+    `${subject} cannot be restored: ${error.message}; streams and functions require Valkey or Redis 7, and expiring fields require Redis 7.4`,
   );
 }

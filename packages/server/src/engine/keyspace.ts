@@ -26,5 +26,5 @@ export function bulkLane(database: number): LaneKind {
 
 /** Describes a key for an error message. */
 export function describeKey(database: number, key: Uint8Array): string {
-  return `the key ${JSON.stringify(Buffer.from(key.subarray(0, 100)).toString())} of database ${database}`;
+  return `the key ${JSON.stringify(Buffer.from(key.subarray(0, 100)).toString())} in database ${database}`;
 }

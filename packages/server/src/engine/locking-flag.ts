@@ -10,7 +10,10 @@ const sha1HexLength = 40;
 /** Only this much of a script is searched for its `#!` line. */
 const maxShebangBytes = 1_024;
 
-/** Decodes a prefix of an argument. To compare it with a word, decode one extra byte so that longer text differs. */
+/**
+ * Decodes at most `maxBytes` of an argument. To compare the result with a word, request one byte more than the word
+ * has, so that a longer argument that starts with the word does not match.
+ */
 const textOf = (bytes: Uint8Array | undefined, maxBytes?: number): string =>
   bytes ? Buffer.from(bytes.subarray(0, maxBytes)).toString('latin1') : '';
 const sha1Of = (bytes: Uint8Array): string => createHash('sha1').update(bytes).digest('hex');

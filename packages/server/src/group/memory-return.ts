@@ -56,7 +56,8 @@ export class MemoryReturn {
   }
 
   /**
-   * The equivalent of `poll` for reader threads. Call this periodically with the total size of all dropped segments.
+   * The equivalent of `poll` for a thread that only reads the store's shared memory. Call this periodically with the
+   * total size of the memory segments that the thread has stopped using so far.
    */
   pollDroppedBytes(bytes: number): void {
     if (bytes - this.#droppedBytesAtLastCollection < minShrinkBytes) return;

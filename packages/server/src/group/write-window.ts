@@ -1,6 +1,6 @@
 /**
- * Limits the size of a node's in-flight writes. The leader rejects writes above 64 MiB of uncommitted entries, so a
- * burst of large values waits here instead. Writes start in arrival order.
+ * Limits the total size of a node's in-flight writes. The leader rejects writes once it has 64 MiB of uncommitted
+ * entries, so a burst of large values waits here instead. Writes start in arrival order.
  */
 export class WriteWindow<Write extends { readonly bytes: number }> {
   readonly #maxBytes: number;

@@ -22,8 +22,9 @@ export interface FollowerFacts {
 }
 
 /**
- * Whether a follower may fail over without an operator. Three or more durable voters guarantee that no acknowledged
- * write is lost, so they wait until one log is known to be complete.
+ * Whether a follower may fail over without an operator. A cluster with three or more durable voters guarantees that no
+ * acknowledged write is lost. Its members therefore fail over only if they use discovery and their own log is known to
+ * be complete.
  */
 export function failsOverAutomatically(facts: FollowerFacts): boolean {
   const { isVolatile, isUnadmitted, usesDiscovery, voters, role, logRank } = facts;
@@ -39,7 +40,8 @@ export function isExpectedToFailOver(
   // A member without a backup cannot claim it, and does not announce its disk.
   if (!member.hasWitness) return false;
   if (voters < 3) return member.disk === undefined || member.usesDiscovery;
-  // A member that cannot reach the object store either is unlikely to claim it, so its crash need not stop a majority.
+  // A member that is affected by the same object store outage as the leader is unlikely to claim the backup. Expecting
+  // it to fail over would needlessly stop the remaining majority when that member crashes.
   const sharesOutage = member.storeAccess ? member.storeAccess === 'failing' : leader.storeAccess !== undefined;
   return member.disk === undefined && !sharesOutage;
 }

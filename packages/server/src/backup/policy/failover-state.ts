@@ -18,7 +18,10 @@ export type FailoverState =
   | { readonly name: 'claiming'; readonly verdict: Verdict | undefined }
   /** Raft is running. `leaderlessSinceMs` is undefined while a leader is known. */
   | { readonly name: 'member'; readonly leaderlessSinceMs: number | undefined }
-  /** A standby that still has the data of its old cluster. `isSaved` resolves when Raft has stopped. */
+  /**
+   * A standby that still has the data of its old cluster. Once Raft has stopped, `isSaved` resolves to whether the
+   * backup contains all of this node's writes.
+   */
   | { readonly name: 'retired'; readonly cause: RetirementCause; readonly isSaved: Promise<boolean> };
 
 /** A standby's justification for claiming the backup. It becomes invalid once the backup no longer matches it. */
@@ -61,9 +64,10 @@ export function joinWriter(state: FailoverState): FailoverState {
   return { name: 'starting' };
 }
 
+/** Starts claiming the backup. A standby must pass its verdict, and a starting node must pass undefined. */
 export function beginClaim(state: FailoverState, verdict: Verdict | undefined): FailoverState {
-  // A standby needs a verdict. If it requested a handover unconditionally, it and its successor would keep taking the
-  // backup from each other.
+  // If a standby could request a handover without a verdict, it and its successor would keep taking the backup from
+  // each other.
   expectState(state, verdict ? 'standby' : 'starting');
   return { name: 'claiming', verdict };
 }

@@ -13,9 +13,11 @@ const markerName = 'backup-unchecked';
 type Context = Omit<BackupContext, 'settings' | 'timing' | 'machine' | 'node' | 'lease'>;
 
 /**
- * Compares the data directory with the backup at startup, because it may be an old copy or have been truncated. If
- * the object store is down, the node serves unchecked. A snapshot of the log then drops the entries that would show a
- * difference, so a marker file remembers the missing check across restarts.
+ * Compares the data directory with the backup at startup, because the directory may be an old copy or have been
+ * truncated.
+ *
+ * If the object store is down, the node starts serving without this check. A later snapshot of the log may drop the
+ * entries that would reveal a difference. A marker file therefore records, across restarts, that the check was skipped.
  */
 export class DiskCheck {
   readonly #context: Context;
@@ -75,8 +77,9 @@ export class DiskCheck {
   }
 
   /**
-   * Removes the marker after a comparison. `unverifiedHead` is a record too old to compare. The local data takes
-   * precedence over it, because the usual cause is that the node kept running during an object store outage.
+   * Removes the marker after a comparison. `unverifiedHead` is set if the last record was too old to compare with the
+   * local data. The local data then takes precedence, because the usual cause is that the node kept running during an
+   * object store outage.
    */
   onCompared(unverifiedHead: Head | undefined): void {
     const { localNode, hooks, logger } = this.#context;
@@ -87,7 +90,7 @@ export class DiskCheck {
     if (!unverifiedHead) return;
     logger.warn(
       {},
-      "the local data is too far ahead of the backup to compare them, and will replace the backup's state; if " +
+      "the local data is too far ahead of the backup to be compared with it, and will replace the backup's state; if " +
         'the local data is a copy or was truncated, recover the missing writes with backup-restore --at ' +
         formatTime(unverifiedHead.timeMs),
     );

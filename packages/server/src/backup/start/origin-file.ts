@@ -11,9 +11,9 @@ const fileName = 'backup-origin';
 type Context = Pick<BackupContext, 'chain' | 'localNode' | 'node'>;
 
 /**
- * Records in the data directory which backup its cluster has written. A backup record lists only the last 16 writers,
- * so an older directory would otherwise look unrelated. Such a directory is rejected if this file is missing or
- * corrupt.
+ * Records in the data directory which backup this node's cluster has written to. A backup record lists only the last 16
+ * writers, so after more takeovers than that, this file is the only link between the directory and the backup. If the
+ * file is then missing or corrupt, the directory is rejected as unrelated.
  */
 export class OriginFile {
   /** Resolves when no write is in progress. Never rejects. */

@@ -33,10 +33,12 @@ const progressIntervalMs = 2_000;
 const maxAheadMs = 60_000;
 
 /**
- * Restores the backup's latest state on the node that bootstraps `cluster`, and makes that cluster the writer. Returns
- * false if the backup was empty. Rejects if that cannot be determined, so that a cluster never starts empty by mistake.
- * A standby passes its `verdict`, the reason why it may replace the previous writer. It gets the error code `foreign`
- * if another instance claimed the backup first.
+ * Restores the backup's latest state on the node that bootstraps `cluster`, and claims the backup, which makes that
+ * cluster its only writer. Returns false if the backup was empty. Rejects if the backup cannot be read, so that a
+ * cluster never starts empty by mistake.
+ *
+ * A standby passes its `verdict`, the reason why it may replace the previous writer. If another instance claimed the
+ * backup first, the function rejects with the code `foreign`.
  */
 export async function startFromBackup(context: Context, cluster: string, verdict?: Verdict): Promise<boolean> {
   const { chain, machine, lease, hooks, timing, clock, logger } = context;
@@ -191,7 +193,10 @@ async function setTimeBack({ chain, machine, clock, logger }: Context, head: Hea
   );
 }
 
-/** Runs a claim, and prunes and retries if the backup's volume is full. There may be no leader left to prune it. */
+/**
+ * Runs a claim. If the backup's volume is full, deletes old objects and retries once, because there may be no leader
+ * left to delete them.
+ */
 async function retryAfterPruningIfFull<Result>(
   { chain, settings, clock }: Context,
   run: () => Promise<Result>,

@@ -2,7 +2,10 @@ import type { Head } from '@dcache/backup';
 import { settingAdvice, settingName } from '@dcache/base';
 import type { Discovery } from '../../members/discovery.js';
 
-/* The warnings that a new process logs when it cannot simply join or succeed the cluster that owns the backup. */
+/*
+ * The warnings that a starting process logs if it cannot join the writer (the cluster that owns the backup), or cannot
+ * take over from it without a cost.
+ */
 
 /** Returns the warning that explains the cost of a handover and how to avoid it. */
 export function handoverWarning(url: string, head: Head, usesDiscovery: boolean): string {
@@ -39,14 +42,14 @@ export function missingVolumeWarning(url: string, { cluster }: Head): string {
 
 function describeJoinFault(fault: Discovery['fault']): string {
   if (!fault)
-    return `Gossip works, so the port of ${settingName('rpc-port')} (TCP) is probably blocked, or the address of this instance is unreachable; check ${settingName('advertise')}`;
+    return `Gossip works, so the TCP port set by ${settingName('rpc-port')} is probably blocked, or the address of this instance is unreachable; check ${settingName('advertise')}`;
   if (fault.reason === 'key') return 'The instances probably have different secrets; give all of them the same secret';
   return `This instance is probably outside their private network (${fault.text}); ${networkAdvice()}`;
 }
 
 function networkAdvice(): string {
   return (
-    `check ${settingName('advertise')}, and open the ports of ${settingName('addr')} (TCP and UDP) and ` +
-    `${settingName('rpc-port')} (TCP) between them`
+    `check ${settingName('advertise')}, and open the ports set by ${settingName('addr')} (TCP and UDP) and ` +
+    `${settingName('rpc-port')} (TCP) between the instances`
   );
 }

@@ -29,21 +29,24 @@ export class Chain {
     this.archive = archive;
   }
 
-  /** Whether this node's cluster has ever been the writer. Cached, because a record lists only the last 16 writers. */
+  /**
+   * Whether `cluster` has ever written to this backup. A positive result is cached, because a record lists only the
+   * last 16 writers.
+   */
   checkWrittenBy(cluster: string | undefined): boolean {
     if (cluster === undefined) return false;
     if (this.head?.cluster === cluster || this.head?.predecessors.includes(cluster)) this.#knownWriter = cluster;
     return this.#knownWriter === cluster || (this.ownRecord?.cluster === cluster && this.#hasOutgrown(this.ownRecord));
   }
 
-  /** Whether the location has been empty for as long as this node has belonged to `cluster`. */
+  /** Whether the backup location has been empty for as long as this node has belonged to `cluster`. */
   hasAlwaysBeenEmpty(cluster: string | undefined): boolean {
     return this.pollCount > 0 && this.head === undefined && this.ownRecord?.cluster !== cluster;
   }
 
   /**
-   * Whether the chain has grown so far that the record's writer is no longer listed. Checking the origin is not enough,
-   * because an earlier copy of the backup has the same origin.
+   * Whether the given record belongs to this chain, but is so old that the head may no longer list its writer. Checking
+   * the origin is not enough, because an earlier copy of the backup has the same origin.
    */
   #hasOutgrown({ origin, sequence }: WrittenRecord): boolean {
     const { head } = this;
@@ -56,9 +59,11 @@ export class Chain {
   }
 
   /**
-   * Reads the handover request and, if `checksNext` is set, checks for a new record. The head is reread only after a
-   * change, because listing costs ten times as much as reading. Every new writer changes the request, so a node notices
-   * the new writer even if it was paused until after the next record was pruned.
+   * Reads the handover request and, if `checksNext` is set, checks whether a record follows `head`. The head is reread
+   * only after a change, because finding it requires a listing, which costs ten times as much as a read.
+   *
+   * Every new writer changes the handover request. A node therefore notices a new writer even if the node was paused
+   * for so long that the record after `head` has been pruned.
    */
   async poll(checksNext: boolean): Promise<void> {
     const { archive, head } = this;

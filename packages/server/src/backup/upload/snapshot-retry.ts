@@ -3,8 +3,9 @@ const initialDelayIntervals = 6;
 const maxDelayIntervals = 3_072;
 
 /**
- * Schedules retries of a failed snapshot. A retry happens with the next record, so an idle leader must force one. The
- * delay doubles, because each attempt may upload the whole state and leave it in the object store.
+ * Schedules retries of a failed snapshot upload. A snapshot always accompanies a new backup record, so an idle leader
+ * must force a record in order to retry. The delay doubles, because each attempt may upload the whole state and leave
+ * it in the object store.
  */
 export class SnapshotRetry {
   #delayIntervals = initialDelayIntervals;

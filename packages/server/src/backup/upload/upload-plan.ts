@@ -78,8 +78,8 @@ function precedesBuffer({ position }: LastRecord, { bufferStart }: UploadView): 
 }
 
 /**
- * Whether a copy of this cluster wrote the record. Raft has one leader per term, so another leader in this or a later
- * term must belong to a copy.
+ * Whether a copy of this cluster, such as one started from copied data directories, wrote the record. Raft has one
+ * leader per term, so another leader in this or a later term must belong to a copy.
  */
 function isFromRival({ term, leader }: LastRecord, role: Extract<UploaderRole, { kind: 'leader' }>): boolean {
   return term > role.term || (term === role.term && leader !== undefined && leader !== role.id);
@@ -89,7 +89,8 @@ function isFromRival({ term, leader }: LastRecord, role: Extract<UploaderRole, {
 function needsRecord(head: LastRecord, view: UploadView, { isReleased = false, isForced }: UploadOptions): boolean {
   const { role } = view;
   if (isForced) return true;
-  // Every new leader adds a record, so that even an idle copy detects its rival. Only a leader may revoke a release.
+  // Every new leader adds a record, so that two copies of a cluster detect each other even if they receive no writes.
+  // Only a leader may revoke a release.
   if (role.kind === 'leader' && (head.term < role.term || isReleased !== head.isReleased)) return true;
   // Keys keep expiring after a release. That needs no record, because the successor expires them itself.
   if (head.isReleased) return head.position.revision !== view.revision;

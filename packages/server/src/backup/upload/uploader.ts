@@ -47,14 +47,13 @@ export class ForeignBackupError extends BackupError {
 }
 
 /**
- * Brings the backup up to date with this node. Committed entries are identical on all nodes, so any node may append
- * those after the last record, and a new leader continues where its predecessor stopped. A leader that no longer has
- * those entries uploads a snapshot instead.
+ * Brings the backup up to date with this node. The backup is a chain of records, and the newest record is the head. A
+ * checkpoint is a record with a snapshot of the whole state. A released record lets another cluster take over.
  *
- * Appending does not verify that earlier objects still exist. The audit does that, and sets `Chain.missingObject`.
+ * Committed entries are identical on all nodes, so any node may append those after the head, and a new leader continues
+ * where its predecessor stopped. A leader that no longer has those entries uploads a snapshot instead.
  *
- * The backup is a chain of records, whose newest is the head. A checkpoint is a record with a snapshot of the whole
- * state. A released record lets another cluster take over.
+ * Appending does not verify that earlier objects still exist. The audit task does that, and sets `Chain.missingObject`.
  */
 export class Uploader {
   /** The last record that this node has written, or has accepted as belonging to its own cluster. */
@@ -86,7 +85,7 @@ export class Uploader {
   get isComplete(): boolean {
     const { head } = this;
     if (!head || this.#chain.missingObject) return false;
-    // A snapshot from the leader can have a later index and the same state.
+    // After this node installs a Raft snapshot, its index can be ahead of the head's although the state is the same.
     return head.position.index >= this.#machine.buffer.last.index || this.#entriesAfter(head)?.length === 0;
   }
 
@@ -98,7 +97,10 @@ export class Uploader {
     return run;
   }
 
-  /** Writes the first record of `term` as the backup's vote (see `Witness`). Returns false if another record won. */
+  /**
+   * Requests the backup's tiebreaking vote (see `Witness`) by writing the first record of `term`. Returns false if
+   * another node appended a record first.
+   */
   async vote(head: Head, term: number): Promise<boolean> {
     const { cluster, position, timeMs } = head;
     assert(

@@ -58,7 +58,7 @@ export async function runBlocking(
       return replies;
     });
   } catch (error) {
-    // If the client has left, throw an error that is not retried.
+    // If the client has disconnected, throw an error that is not retried.
     throw hasClientDisconnected ? disconnectedError() : error;
   }
 }
