@@ -10,7 +10,7 @@
  * process.once('SIGINT', () => server.stop());
  * ```
  *
- * Read next: `server-node.ts` (the components of a node), `group/group.ts` (its replica of the cache),
+ * Read next: `node/server-node.ts` (the components of a node), `group/group.ts` (its replica of the cache),
  * `group/router.ts` (which node handles a request), `@dcache/state` (the replicated state), `members/membership.ts` and
  * `members/reconcile.ts` (the members of the cluster).
  */

@@ -121,7 +121,7 @@ export class ClusterHealth {
     if (this.#receivedReports.delete(id)) this.update();
   }
 
-  /** Call this when the leader or the members have changed. Connects to new receivers. */
+  /** Sends the report to any new recipients, and connects to them. Call this when the leader or the members change. */
   onMembersChange(): void {
     this.#sendReport((to) => this.#receivedReports.has(to) || !this.#sentReports.has(to));
   }
@@ -153,7 +153,10 @@ export class ClusterHealth {
     this.#sendReport(() => true);
   }
 
-  /** Sends this node's report to the selected partners, unless they already got the same report in this interval. */
+  /**
+   * Sends this node's report to the members that `shouldSendTo` selects, unless they already received the same report
+   * in this interval.
+   */
   #sendReport(shouldSendTo: (id: number) => boolean): void {
     const isRunning = this.#stopTimer !== undefined;
     if (!isRunning) return;

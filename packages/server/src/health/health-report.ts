@@ -16,7 +16,7 @@ const Flag = { canVote: 1, reachesStore: 2, hasAssessment: 4, hasExtension: 8, i
 
 /** What a node knows about its own access to the backup. */
 export interface BackupHealth {
-  /** Whether the backup would vote for this node if it lost its only partner. */
+  /** Whether the backup, as the tiebreaker between two voters, would side with this node if the other voter failed. */
   readonly canVote: boolean;
   readonly reachesStore: boolean;
   /** Why the node cannot rely on the backup. */

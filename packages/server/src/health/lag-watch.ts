@@ -13,7 +13,10 @@ export class LagWatch {
     this.#limit = limit;
   }
 
-  /** The lag ends only when the index reaches the previous target, so that a slow disk does not cause flapping. */
+  /**
+   * Whether the index is lagging. A lag ends only when the index reaches the target of the previous observation, so
+   * that a slow disk does not cause flapping.
+   */
   get isLagging(): boolean {
     return this.#isLagging;
   }

@@ -150,7 +150,7 @@ export type ToThread =
 /** The messages without arguments. */
 export type ControlSignal = 'reload' | 'report' | 'stop listening' | 'leave' | 'close idle';
 
-/** The messages that concern the whole thread. */
+/** The types of the messages that concern the whole thread, rather than one request or connection. */
 export type Control = 'listen' | ControlSignal;
 
 /** The startup data of an I/O thread. */

@@ -30,7 +30,7 @@ export class Outbox<Message> {
   }
 }
 
-/** A view is posted as it is if its buffer is at most this much larger. */
+/** A view is posted without compacting if its buffer exceeds it by at most this many bytes. */
 const maxSlackBytes = 1_024;
 
 /** Copies a small view of a large buffer, because posting it to another thread would clone the whole buffer. */

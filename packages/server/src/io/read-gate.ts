@@ -12,7 +12,7 @@ const maxWaitMs = 1;
 export class ReadGate {
   readonly #requests: Pick<Requests, 'barrier'>;
   readonly #clock: Clock;
-  /** Predicts the number of reads in a batch from earlier batches. A batch waits only while it is smaller. */
+  /** Predicts the number of reads in a batch from earlier batches. A batch waits only while it has fewer reads. */
   readonly #batchSize = new BatchSizeEstimate();
   #waiters: ((hasPassed: boolean) => void)[] = [];
   #readCount = 0;

@@ -13,7 +13,10 @@ export class ThreadCall implements RelayEnd {
   #unacknowledgedBytes = 0;
   #acknowledgedBytes = 0;
 
-  /** `connection` is the same object for all calls of a client. `onEnd` is called once. */
+  /**
+   * `connection` is the same object for all calls on one client connection. `onEnd` is called when the call finishes
+   * and when it is cancelled, so it must tolerate a second call.
+   */
   constructor(
     id: number,
     { path, headers, peer, timeoutMs }: CallStart,

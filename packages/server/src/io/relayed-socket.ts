@@ -36,7 +36,10 @@ export class RelayedSocket extends Duplex implements RelayEnd {
   #timeoutMs = 0;
   #timer: NodeJS.Timeout | undefined;
   #wasClosedByIoThread = false;
-  /** Whether `finish` is delayed until the I/O thread has sent the last bytes. A shutdown would otherwise lose them. */
+  /**
+   * Whether the output has ended, and `finish` is waiting for the I/O thread to send the last bytes. Without this wait,
+   * a shutdown would lose those bytes.
+   */
   #isFlushing = false;
 
   constructor(id: number, { address, port, certificate }: RelayedClient, send: (message: ToThread) => void) {

@@ -51,7 +51,7 @@ export class SharedState {
     Atomics.store(this.#words, Flag.hasData, Number(hasData));
   }
 
-  /** Whether `CLIENT PAUSE` is holding commands. While it is, all commands must go through the main thread. */
+  /** Whether all Redis commands must go through the main thread, for example during `CLIENT PAUSE` or `MONITOR`. */
   get holdsCommands(): boolean {
     return Atomics.load(this.#words, Flag.holdsCommands) === 1;
   }
@@ -89,7 +89,7 @@ export class SharedState {
     return Atomics.load(this.#words, wordIndexOf(slot, count));
   }
 
-  /** Returns a counter that totals all threads, and applies changes to the slot `slot`. */
+  /** Returns a counter whose changes apply to `slot`, and whose `total` is the sum of all slots. */
   counterFor(slot: number, count: Count): SharedCount {
     const words = this.#words;
     return {

@@ -135,7 +135,7 @@ export class ThreadCache implements CommandHandler {
       }
   }
 
-  /** Returns nothing, because the main thread serves these requests. */
+  /** Returns an empty list. Requests for the server list are relayed to the main thread. */
   servers(): readonly ServerInfo[] {
     return [];
   }
@@ -154,7 +154,7 @@ export class ThreadCache implements CommandHandler {
     }
   }
 
-  /** Returns an upper bound on log time, which this thread learns with a delay. */
+  /** Returns an upper bound on log time. It includes a margin, because this thread learns log time with a delay. */
   readonly #maxLogTimeMs = (): number => this.#options.state.nowMs + logTimeMarginMs;
 
   readonly #view: FindView = (key) => {

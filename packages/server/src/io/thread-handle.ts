@@ -108,7 +108,7 @@ export class ThreadHandle {
     report: (report, wasRequested) => {
       this.#options.onReport(report);
       this.#recordClientActivity(report);
-      // Ignore periodic reports here, because they may have been sent before the main thread asked.
+      // A periodic report does not complete a `report` call, because it may have been sent before that call.
       if (wasRequested) this.#reportCallbacks.shift()?.();
     },
     log: (level, fields, message) => this.#options.logger[level](fields, message),

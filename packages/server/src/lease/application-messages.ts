@@ -1,14 +1,15 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { SharedMisses, SharingStart } from '@dcache/store';
 
-/* The messages between an application's thread and its embedded node, which let it read the store directly. */
+/* The messages between an application's thread and its embedded node. They let the thread read the store directly. */
 
 /** Indexes of the shared numbers that the node writes. Times are in milliseconds. */
 export const SharedIndex = {
   /** The node's monotonic clock is at most this far ahead of the application's. */
   clockAhead: 0,
-  /** How far log time is ahead of the node's monotonic clock, and of the wall clock. */
+  /** How far log time is ahead of the node's monotonic clock. */
   logAhead: 1,
+  /** How far log time is ahead of the wall clock. */
   logAheadOfWall: 2,
   /** 1 while the node must see all commands, for `MONITOR` or `CLIENT PAUSE`. */
   needsAll: 3,

@@ -36,7 +36,8 @@ export class LeaseView {
   }
 
   /**
-   * Wraps `read` with the lease checks. The result returns `ask` if the read needs a barrier or the node's thread.
+   * Wraps `read` with the lease checks. The returned function gives `ask` if the read requires a read barrier or must
+   * run on the node's thread.
    *
    * `logMs` must never be behind log time. The node's thread knows that time exactly, but an I/O thread learns it with
    * a delay, and an application may read after a machine suspension that the node has not noticed yet.
@@ -58,8 +59,8 @@ export class LeaseView {
   }
 
   /**
-   * Returns whether a leased read of these keys is worth trying. If the keys are unknown, all entries must be applied.
-   * Like `checkOpen`, this may request a renewal.
+   * Returns whether a leased read of these keys is worth trying. If the keys are unknown, that is the case only when no
+   * log entry is waiting to be applied. Like `checkOpen`, this may request a renewal.
    */
   covers(keys: (() => readonly Uint8Array[] | undefined) | undefined): boolean {
     if (!this.checkOpen()) return false;

@@ -23,7 +23,7 @@ export interface ReportingNode {
   apiServer(): Pick<ApiServer, 'stats' | 'collect'>;
 }
 
-/** The status, metrics and overview of any node. They are available even before it has started. */
+/** Provides the status, metrics and overview of any kind of node, even before the node has started. */
 export class NodeDiagnostics implements Diagnostics {
   readonly #nodeContext: NodeContext;
   readonly #serverContext: ServerContext;

@@ -5,8 +5,9 @@ import type { Store } from '@dcache/store';
 const maxSortedElements = hostLimits().request.sortedElements;
 
 /**
- * Throws a `DcacheError` if applying a write would exhaust the heap, which would recur on every restart. Only `SORT …
- * STORE` holds all elements on the heap; other operations work in the store's memory.
+ * Throws a `DcacheError` if applying a write would exhaust the heap. Such a write must stay out of the log, because it
+ * would crash the node again on every restart. Only `SORT … STORE` holds all elements on the heap; other operations
+ * work in the store's memory.
  */
 export function checkApplyMemory(command: Command, store: Pick<Store, 'borrow'>): void {
   if (command.type === CommandType.transaction) for (const write of command.writes) checkApplyMemory(write, store);

@@ -24,7 +24,9 @@ export class IdFile {
   readonly #fileName: string;
   readonly #log: () => Owner;
   #file: TextFile | undefined;
-  /** The most recently written IDs. Undefined forces the next `update` to write, for example after a failure. */
+  /**
+   * The IDs last written, joined by spaces. Undefined forces the next `update` to write, for example after a failure.
+   */
   #lastWrittenLine: string | undefined = '';
 
   /** Simulations pass `file` to replace the file on disk. */

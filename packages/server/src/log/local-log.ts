@@ -61,8 +61,8 @@ export class LocalLog implements RespDisk {
   #cluster: string | undefined;
 
   /**
-   * `disk` is `storage` if the log is on disk, and `isSyncEnabled` is whether its writes are synced. Without `dataDir`,
-   * the node stores no files other than its log.
+   * For a log on disk, pass the same object as `storage` and `disk`, and set `isSyncEnabled` if its writes are synced.
+   * Without `dataDir`, the node stores no files other than its log.
    */
   constructor(storage: LogStorage, raftId: number, disk?: DiskStorage, dataDir = '', isSyncEnabled = false) {
     this.#isSyncEnabled = isSyncEnabled;
@@ -73,7 +73,10 @@ export class LocalLog implements RespDisk {
     this.#cluster = disk?.clusterId;
   }
 
-  /** Rejects with an error that names the directory if it is damaged or belongs to another node or process. */
+  /**
+   * Opens or creates the log. Rejects with an error that names the data directory if that directory is damaged or
+   * belongs to another node or process.
+   */
   static async open(options: LocalLogOptions): Promise<LocalLog> {
     const { inMemory, dataDir, name, clock, logger, fsync, fileSystem = nodeFileSystem } = options;
     if (inMemory) return new LocalLog(new MemoryStorage(), newRaftId());

@@ -3,7 +3,7 @@ import type { TimeSource } from './waking-clock.js';
 /** To approach the wall clock, log time may gain or lose at most these fractions of the elapsed time. */
 const maxGainRate = 1;
 const maxLossRate = 0.5;
-/** If a stamp is at most this old according to the voters' clocks, its leader is still running. */
+/** A timestamp counts as current if it is at most this old according to both this node's and the voters' clocks. */
 const maxFreshAgeMs = 1_000;
 /** Maximum assumed transit time for a peer's timestamp. A wall clock at most this far ahead of it counts as correct. */
 const maxTransitMs = 5_000;
@@ -100,7 +100,8 @@ export class LogTime {
   }
 
   /**
-   * Whether a timestamp is recent. Checks the cheaper local clock first, because a replay sees a million timestamps.
+   * Whether a timestamp is recent. Checks the local clock first because that is cheaper, and replaying the log can call
+   * this a million times.
    */
   #isFresh(stampMs: number): boolean {
     const freshUntilMs = stampMs + maxFreshAgeMs;

@@ -9,8 +9,8 @@ import {
 } from '@dcache/raft';
 
 /**
- * The interface between the server and the consensus algorithm. `RaftNode` implements it; another algorithm would need
- * another class. Log positions are Raft indexes.
+ * The interface between the server and the consensus algorithm. `RaftReplicatedLog` implements it; another algorithm
+ * would need another class. Log positions are Raft indexes.
  */
 export interface ReplicatedLog {
   /** The ID of this node in the log's configuration. */

@@ -13,7 +13,8 @@ const keysPerEviction = 4;
 /** A batch ends when its keys reach this size. The last key may exceed it. */
 export const touchBatchBytes = 65_536;
 /**
- * Misses alone cause at most one batch in this many intervals, because a log entry costs as much as hundreds of misses.
+ * If there are misses but no touched keys to report, a batch is sent at most once in this many intervals, because a log
+ * entry costs as much as hundreds of misses.
  */
 const missIntervals = 10;
 /**
@@ -79,9 +80,10 @@ export class TouchFeed {
     // Until `createEvictionUpgrade` has raised the level, misses are dropped, and the cluster can still be downgraded.
     if (this.#source.level >= missesLevel) this.#missedBytes += newMissedBytes;
     this.#intervalsSinceReport++;
-    const isLate = this.#intervalsSinceReport >= missIntervals;
+    const hasReportIntervalElapsed = this.#intervalsSinceReport >= missIntervals;
     const areMissesDue =
-      this.#missedBytes !== 0 && (isLate || Math.abs(this.#missedBytes) > urgentMissShare * store.stats().maxBytes);
+      this.#missedBytes !== 0 &&
+      (hasReportIntervalElapsed || Math.abs(this.#missedBytes) > urgentMissShare * store.stats().maxBytes);
     if (keys.length === 0 && !areMissesDue) return;
     const missedBytes = this.#missedBytes || undefined;
     this.#missedBytes = 0;

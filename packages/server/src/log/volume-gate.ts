@@ -2,7 +2,10 @@ import { equalBytes } from '@dcache/base';
 import { type Command, CommandType, commandBytes, DcacheError, librariesKey } from '@dcache/protocol/commands';
 import { type CacheStateMachine, mayGrow } from '@dcache/state';
 
-/** A script that begins with a removal may exceed the limit by this much, so that workers can finish and trim jobs. */
+/**
+ * A transaction or script may exceed the limit by this much if it has `mayExceed` set or its first write adds no data.
+ * This lets job queue workers finish and remove jobs on a full volume.
+ */
 const slackBytes = 1_048_576;
 /** Ordinary writes fail if less than this much space remains. */
 const minFreeBytes = 1_024;
@@ -22,7 +25,7 @@ export class VolumeGate {
   /** The growth admitted since the last applied write, for example within the current batch. */
   #admittedBytes = 0;
   #lastSeenRevision = 0;
-  /** The size of the last rejected write's growth. Reset once there is space for it. */
+  /** The number of bytes that the last rejected write would have added. Reset once `isFull` becomes false. */
   #rejectedBytes = 0;
 
   constructor(state: Pick<CacheStateMachine, 'store' | 'sizeBytes' | 'revision'>) {

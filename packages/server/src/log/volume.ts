@@ -5,7 +5,7 @@ import { hostLimits } from '@dcache/base';
 import type { DiskStorage } from '@dcache/raft';
 
 const mib = 1_048_576;
-/** A reported block size up to this value is trusted. */
+/** A block size up to this value is used as reported. `readBlockBytes` verifies larger sizes. */
 const usualBlockBytes = 4_096;
 
 export interface VolumeSpace {
@@ -27,6 +27,7 @@ export class Volume {
   space: VolumeSpace | undefined;
   readonly #storage: Storage;
   readonly #readAvailable: ReadAvailable;
+  /** The previous measurement on its own, before it was combined into `space`. */
   #previous: VolumeSpace | undefined;
 
   constructor(storage: Storage, segmentBytes: number, readAvailable: ReadAvailable) {

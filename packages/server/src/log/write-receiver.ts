@@ -23,7 +23,8 @@ export function forwardResult(result: Promise<Reply>, receiver: WriteReceiver): 
 }
 
 /**
- * Starts a write, and returns a promise for its result. Frequent writes use a receiver, because a promise costs more.
+ * Starts a write, and returns a promise for its result. Hot paths pass their own `WriteReceiver` instead, because a
+ * promise costs more.
  */
 export function promisifyWrite(start: (receiver: WriteReceiver) => void): Promise<Reply> {
   return new Promise((resolve, reject) => start({ resolve, reject }));

@@ -1,17 +1,21 @@
 import { type Clock, pause } from '@dcache/base';
 
-/** With a short request timeout, the step is reduced so that this many steps fit in the timeout. */
+/** With a short request timeout, `delayStepMs` is reduced so that this many steps fit in the timeout. */
 const minStepsPerTimeout = 5;
 
 /** The total delay is at most this fraction of the request timeout. */
 const maxTimeoutShare = 0.6;
 
 const pollIntervalMs = 5;
-/** Maximum delay per batch, plus the same again per MiB. A fixed delay would barely slow down large values. */
+/**
+ * A batch waits for at most one step of this length, plus one step per MiB of its size. A fixed delay would barely slow
+ * down large values.
+ */
 const delayStepMs = 1_000;
 
 /**
- * Resolves when a batch may enter a throttled log. The delay stays well below the request timeout to avoid failures.
+ * Delays a batch of writes while the log is throttled. The delay stays well below the request timeout, so that the
+ * writes do not time out.
  */
 export async function awaitThrottle(
   isThrottled: () => boolean,

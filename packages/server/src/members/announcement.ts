@@ -186,7 +186,10 @@ export function encodeTags(announcement: Partial<Announcement>): Record<string, 
   return tags;
 }
 
-/** Tags that may be dropped. The cluster then keeps its backup key and settings, and ignores this node's zone. */
+/**
+ * The fields that are dropped, in this order, if the tags exceed the size limit. Without them, the cluster keeps its
+ * current backup key and settings, and ignores this node's zone.
+ */
 const optionalFields = ['backupKeys', 'options', 'defaultMib', 'forcedMaxBytes', 'zone'] as const;
 
 /**
@@ -199,7 +202,8 @@ export function encodeTagsWithinLimit(announcement: Partial<Announcement>): {
 } {
   const rest = { ...announcement };
   const fits = (): boolean => encodeMeta(new Map(Object.entries(encodeTags(rest)))).length <= maxMetaBytes;
-  // These affect only status reports, so they are dropped first and without a warning.
+  // Lost nodes, backup failures and termination affect only status reports, so they are dropped first and without a
+  // warning.
   while (rest.lostNodes && !fits()) rest.lostNodes = rest.lostNodes.length > 1 ? rest.lostNodes.slice(1) : undefined;
   if (!fits()) rest.isBackupFailing = false;
   if (!fits()) rest.isTerminating = false;

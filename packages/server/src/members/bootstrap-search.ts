@@ -10,7 +10,8 @@ export interface BootstrapCandidate {
   /** Contacts the `join` addresses, and resolves to whether a node responded within this time. */
   readonly tryJoin: (withinMs: number) => Promise<boolean>;
   /**
-   * Whether all `join` addresses have failed and no node can be running there. A later node will discover this node.
+   * Whether all `join` addresses have failed and no node can be running there. The search can then end early, because a
+   * node that starts later will discover this node.
    */
   readonly areSeedsDown: () => boolean;
   /** Checks the pool for a cluster and adopts it. Returns whether this node belongs to one now. */
@@ -54,9 +55,10 @@ export async function waitForExistingCluster({
 }
 
 /**
- * Searches for peers, and returns whether a node with `--bootstrap` and `--join` must bootstrap the cluster. It does
- * not if a cluster exists. If several nodes start at the same time, only the first by name does: each announces that it
- * is searching, so that of any two connected nodes the later one sees the earlier one.
+ * Searches for peers, and returns whether this node, which has both `--bootstrap` and `--join`, must bootstrap the
+ * cluster. Returns false if a cluster exists. If several such nodes start at the same time, only the node with the
+ * lowest name bootstraps. Each node announces that it is searching, so that a node that connects later sees the nodes
+ * that are already searching.
  */
 export async function negotiateBootstrap(node: BootstrapCandidate): Promise<boolean> {
   const { clock, logger, name } = node;

@@ -89,7 +89,7 @@ export class BootstrapVote {
       return `discovered ${participants.length + 1} of the ${expect} nodes required by ${settingName('bootstrap-expect')}`;
     // Require a majority, so that two groups that cannot reach each other do not both bootstrap.
     if (2 * discoveredCount <= listedCount)
-      return `${settingName('join')} resolves to ${listedCount} nodes, but only ${discoveredCount} were discovered, which is not a majority`;
+      return `${settingName('join')} resolves to ${listedCount} nodes, but only ${discoveredCount} ${discoveredCount === 1 ? 'was' : 'were'} discovered, which is not a majority`;
     return undefined;
   }
 }

@@ -40,10 +40,10 @@ export const logRepeatIntervalMs = 300_000;
  * Watches the gossip pool for clusters. It builds the view for `decideAction`, performs the actions that need no
  * backup, resolves name conflicts, and reports misconfiguration (docs/design/membership.md#bootstrap).
  *
- * Nodes of another cluster are never added, and a pool with two clusters is logged repeatedly. A node that is its
- * cluster's only member in another cluster's pool stops, but only if it is clearly misplaced and no data is lost.
- * Either it bootstrapped the smaller cluster and has no client writes, or it was told to join with another cluster's
- * data directory. Gossip is not authenticated, so it must never cause data loss.
+ * Nodes of another cluster are never added, and a pool with two clusters is logged repeatedly. A node that sees only
+ * members of another cluster stops in two cases: it has just bootstrapped the smaller cluster and has no client writes,
+ * or its `join` addresses lead to a cluster other than the one in its data directory. Neither case loses data. This
+ * matters because gossip is not authenticated.
  *
  * A standalone node adds no members, so no node adopts its cluster. Other nodes never cause it to stop.
  */
@@ -58,7 +58,8 @@ export class ClusterWatch {
   #hasChosenCluster = false;
   #hasSeenOwnCluster = false;
   /**
-   * Set once a new node has seen several clusters. Holds the only remaining candidate, if any, and when that changed.
+   * Set once a node without a cluster has seen several clusters. `cluster` is the cluster that it would join now, or
+   * undefined if there is no single candidate. `sinceMs` is when that choice last changed.
    */
   #contestedChoice: { readonly cluster: string | undefined; readonly sinceMs: number } | undefined;
   /** When this node first saw another cluster without having seen any member of its own. */

@@ -12,7 +12,8 @@ const maxPromotionAttempts = 3;
 const leaveTimeoutMs = 3_000;
 /**
  * Timeout for the whole departure. The leader removes nodes one at a time, which can take seconds if many leave on a
- * busy machine. If voters stop before their removal, the rest depend on their leave notices (`leave-notices.ts`).
+ * busy machine. If voters stop before they are removed, the remaining members rely on those voters' leave notices to
+ * continue (`leave-notices.ts`).
  */
 const maxLeaveMs = 9_000;
 /** Interval between requests, because the leader may change. */

@@ -113,8 +113,9 @@ function undiscoveredEndpoints({ serf }: ExpectingNode, endpoints: readonly stri
 }
 
 /**
- * Contacts the endpoints that are not in gossip yet. The `Joiner` stops once a name has led to some nodes, but the name
- * may gain addresses later. Errors are ignored here, because the `Joiner` logs them.
+ * Contacts the endpoints that are not in gossip yet. This is needed because the `Joiner` stops once it has reached some
+ * nodes through a DNS name, but that name may gain addresses later. Errors are ignored here, because the `Joiner` logs
+ * them.
  */
 function contact(node: ExpectingNode, endpoints: readonly string[], responsive: Set<string>): void {
   for (const endpoint of undiscoveredEndpoints(node, endpoints)) {

@@ -6,8 +6,9 @@ import type { ResolvedOptions } from '../settings/options.js';
 import { mayHaveNeighbours } from './neighbours.js';
 
 /**
- * Deletes the `--first-start-file`, and returns whether it existed. The file states that there is no cluster
- * yet. This is true for one start only, so a restart must not find it, even after a power failure.
+ * Deletes the `--first-start-file`, and returns whether it existed. The file declares that there is no cluster yet.
+ * That holds only for the first start, so the deletion is synced: a restart must not find the file, even after a power
+ * failure.
  */
 export async function consumeFirstStartFile(path: string | undefined): Promise<boolean> {
   if (path === undefined) return false;

@@ -66,5 +66,6 @@ async function electAmong(
   }
   const reason =
     voters.length === 0 ? 'this node has no data; run the command on a node that has data' : obstacle || 'try again';
-  throw new DcacheError('no-leader', `the ${survivorIds.size} remaining nodes failed to elect a leader: ${reason}`);
+  const survivors = survivorIds.size === 1 ? 'the only remaining node' : `the ${survivorIds.size} remaining nodes`;
+  throw new DcacheError('no-leader', `${survivors} failed to elect a leader: ${reason}`);
 }

@@ -30,11 +30,12 @@ export class Joiner {
   #seeker: Pick<Seeker, 'start' | 'stop'> | undefined;
   /** The last error of each address. */
   readonly #lastFaultByAddress = new Map<string, { readonly fault: string; readonly isSelf: boolean }>();
-  /**
-   * The errors that have already been logged, both for when no address responds and for individual addresses. They are
-   * kept after a success, because a host name can resolve to several addresses, some of which never respond.
-   */
+  /** The combined errors that were logged while no address responded. */
   readonly #loggedFaults = new Set<string>();
+  /**
+   * The errors that were logged for each address. They are kept after a success, because a host name can resolve to
+   * several addresses, some of which never respond.
+   */
   readonly #loggedFaultsByAddress = new Map<string, Set<string>>();
   #combinedFault: string | undefined;
   #hasResponse = false;

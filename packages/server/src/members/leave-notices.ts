@@ -30,7 +30,10 @@ const retryMs = 100;
 export class LeaveNotices {
   readonly #options: LeaveNoticesOptions;
   readonly #notices = new Map<number, LeaveNotice>();
-  /** Whether a frame has been sent. `retireAndAnnounce` resets this, so that it then covers this node's own notice. */
+  /**
+   * Whether the notices have been sent to any member. `retireAndAnnounce` resets this, so that `deliver` waits for a
+   * frame that includes this node's own notice.
+   */
   #hasSentNotices = false;
 
   constructor(options: LeaveNoticesOptions) {

@@ -11,7 +11,10 @@ export interface GossipNode {
   readonly lostNodes?: readonly string[] | undefined;
 }
 
-/** The nodes of a cluster, in any status. Unlike `Membership.observeGossip`, this starts no removal timeout. */
+/**
+ * Returns the nodes of a cluster, in any status. A node that has announced its shutdown is reported as `left`. Unlike
+ * `Membership.observeGossip`, this starts no removal timeout.
+ */
 export function nodesOf(cluster: string | undefined, pool: readonly PoolMember[]): GossipNode[] {
   return pool.flatMap((member) => {
     const {

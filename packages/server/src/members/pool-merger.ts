@@ -12,11 +12,11 @@ const maxContacted = 16;
  * Joins the gossip pool of a node that responds at a missing member's address, but belongs to another cluster or to
  * none. This happens, for example, when a bootstrap node is restarted alone.
  *
- * Once its previous instance is declared dead, no member probes it. Neither side would then notice the other until
- * gossip retries lost members, after 30 seconds or more. Joining tells the node about this cluster, so that it stops or
- * logs the conflict (docs/design/membership.md#bootstrap).
+ * Once gossip has declared the missing member dead, no node probes that address. This cluster and the new node would
+ * then not notice each other until gossip retries lost members, after 30 seconds or more. Joining tells the new node
+ * about this cluster, so that the node stops or logs the conflict (docs/design/membership.md#bootstrap).
  *
- * The node must have the missing member's name. Another program may be using the address now, and unrelated gossip
+ * The new node must have the missing member's name. Another program may be using the address now, and unrelated gossip
  * pools must not be merged.
  */
 export class PoolMerger {
@@ -34,9 +34,8 @@ export class PoolMerger {
   }
 
   /**
-   * Contacts the node that responds at the address of the member `name`, if it has the same name. Uses the address that
-   * gossip knows for the member, alive or not, or else the gossip port that the node has sent. Does nothing if it was
-   * contacted recently.
+   * Joins the gossip pool of `foreignNode`, which has responded at the address of the member `name`. Does nothing if
+   * the node has a different name or was contacted recently, or if `maxContacted` has been reached.
    */
   mergeAt(name: string, foreignNode: ForeignNode | undefined): void {
     if (this.#isStopped || foreignNode?.name !== name) return;
@@ -65,10 +64,17 @@ export class PoolMerger {
     this.#recentContacts.clear();
   }
 
+  /**
+   * Returns the address at which to contact a foreign node:
+   *
+   * - If gossip lists a member with the same name and port, that member's address, whether or not it is alive.
+   * - If the member is alive on another port, undefined. Joining would cause a name conflict, which the foreign node
+   *   would lose.
+   * - Otherwise, the foreign node's own host and port.
+   */
   #addressOf({ name, host, port }: ForeignNode): string | undefined {
     const member = this.#serf.member(name);
     if (member?.port === port) return formatAddress(member.address, port);
-    // If the member is alive elsewhere, two nodes would have the same name, and the new one would lose it.
     return member?.status === 'alive' ? undefined : formatAddress(host, port);
   }
 }

@@ -114,8 +114,9 @@ export class QuorumWatch {
     const pronoun = lost.length === 1 ? 'its' : 'their';
     this.#fault =
       `cluster ${cluster()} cannot elect a leader: ${lost.join(', ')}, ${lost.length} of its ${voters} voters, ` +
-      `${verb} restarted without ${pronoun} data, or stopped permanently. If the data still exists, start them ` +
-      `with their original ${settingName('data-dir')}. Otherwise, save this node's data before you stop it; ` +
+      `${verb} restarted without ${pronoun} data, or stopped permanently. If the data still exists, start ` +
+      `${lost.length === 1 ? 'that voter' : 'them'} with ${pronoun} original ${settingName('data-dir')}. ` +
+      "Otherwise, save this node's data before you stop it; " +
       `see "Lost quorum" in docs/operations.md. The cluster cannot recover automatically: ${recoveryObstacle}`;
     if (this.#lastLogAtMs !== undefined && nowMs - this.#lastLogAtMs < logAgainMs) return;
     this.#lastLogAtMs = nowMs;

@@ -115,7 +115,8 @@ function hasAllAcknowledgedWrites(view: RecoveryView, isRunning: (id: NodeId) =>
   // a notice counts as a vote, unless a lost member may have led without a majority (`mayHaveLed`).
   const isCovered = (id: NodeId): boolean =>
     isRunning(id) || compareLogs(leaveNotices.get(id) ?? unknownLogEnd, view.own) <= 0;
-  // A lost partner may have won the backup's vote and continued alone, which only the backup would show.
+  // With two voters, the backup breaks ties. The lost voter may have won that tiebreak and continued alone, and only
+  // the backup would show that.
   if (view.hasWitness && configurations.some((config) => config.voters.length === 2 && !config.voters.every(isCovered)))
     return false;
   if (holdsForHalf(view, isRunning)) return true;

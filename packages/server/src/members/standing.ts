@@ -37,7 +37,7 @@ export function isVoteNeeded(view: VoterView): boolean {
   const running = runningVoters(view);
   if (!voters.includes(selfId) || 2 * running.length <= voters.length || running.every(isStopping)) return false;
   const remainingCount = running.filter((id) => id > selfId || !isStopping(id)).length;
-  // Wait only if another voter is missing too, and the voters that remain would not be a majority.
+  // Wait only if another voter is down or stops first, and the voters that remain would not be a majority.
   return remainingCount + 1 < voters.length && 2 * remainingCount <= voters.length;
 }
 

@@ -28,7 +28,7 @@ export interface Slice {
 
 export const noPosition: Position = { term: 0, number: 0, coveredIndex: 0 };
 
-/** Whether two positions are equal. */
+/** Whether two positions have the same term and sequence number. */
 export const isSamePosition = (a: Position, b: Position): boolean => a.term === b.term && a.number === b.number;
 
 export const isLater = (a: Position, b: Position): boolean =>
@@ -92,7 +92,10 @@ export class Backlog {
     }
   }
 
-  /** Frees delivered batches up to `upToNumber`, and beyond it for as long as the remainder exceeds the size limit. */
+  /**
+   * Frees the delivered batches up to `upToNumber`. Also frees later delivered batches, oldest first, as long as the
+   * batches that remain still exceed the size limit.
+   */
   trim(upToNumber: number): void {
     while (this.#start.number < this.delivered.number) {
       const oldest = this.#batches.get(this.#start.number + 1)!;

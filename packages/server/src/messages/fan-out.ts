@@ -3,7 +3,7 @@ import { type Ack, type Append, FrameType } from './stream-codec.js';
 
 /** No more batches are added to a frame once it reaches this size. */
 const frameBytes = 1_048_576;
-/** A probe is a frame without batches. */
+/** The size limit for a probe, which is a frame without batches. */
 const probeBytes = 0;
 
 /** The leader's view of one follower. */

@@ -159,8 +159,8 @@ export class MessageStream implements RespStream {
   onReceiptApplied(receipt: Uint8Array, index: number): void {
     if (!equalBytes(receipt, this.receipt)) return;
     const { isSettled, leaderTerm } = this.#options.log;
-    // Start leading here if needed: a busy log can reject the barrier in `onLeaderChange` and run a script before the
-    // retry.
+    // The sequencer may not have started yet: a busy log can reject the barrier in `onLeaderChange`, and then run a
+    // script before that barrier is retried.
     if (isSettled && leaderTerm > this.#term) this.#startSequencer(leaderTerm);
     if (leaderTerm === this.#sequencer?.term) this.#sequencer.checkCovered();
     this.#publishingIndex = index;

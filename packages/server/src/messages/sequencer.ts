@@ -249,7 +249,8 @@ export class Sequencer {
     this.#isFlushDue = false;
     if (this.#isRetired) return;
     state.fanOut.flush();
-    // No leader can be elected without a sole voter, so it can deliver without waiting for a learner's copy.
+    // A sole voter can deliver without waiting for a learner's copy, because no other leader can be elected without
+    // that voter.
     if (!members().hasOtherVoter) this.#deliverUpTo(state, backlog.last.number);
   }
 
