@@ -1,5 +1,5 @@
 /**
- * The client of a dcache cluster, and the command line `dcache-client`.
+ * The client library for dcache clusters, and the `dcache-client` command-line tool.
  *
  * ```ts
  * import { Client } from '@dcache/client';

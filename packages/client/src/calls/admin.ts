@@ -119,7 +119,7 @@ export class Admin {
   async #leave(name: string, options: TracedOptions): Promise<void> {
     const limit = this.#caller.limit(options, /* needsLeader */ true);
     const isTarget = (server: ServerInfo): boolean => server.id === name;
-    // Any server may respond first. If it has just joined, it may not know all members yet, but the leader does.
+    // The server that responds may have just joined, and may not know all members yet. If so, ask the leader.
     let servers = await this.#caller.servers(options);
     if (!servers.some(isTarget)) servers = await this.#caller.leaderServers(limit);
     if (servers.length === 0)
@@ -210,7 +210,8 @@ export class Admin {
         throw new ClientError('unknown-outcome', `${cause.message}; part of the snapshot may have been restored`, {
           cause,
         });
-      // Nothing was restored. The call kind `prepare` reports the failure as one that changed no data.
+      // Nothing was restored. Pass the call kind `prepare`, so that `finalError` treats the call as one that changed no
+      // data.
       const reportedError = finalError(error.failure, 'prepare', /* mayBeApplied */ false, link.address);
       if (kind !== 'unknown') throw reportedError;
       throw new ClientError(reportedError.code, `${cause.message}; nothing was restored`, {
@@ -246,7 +247,7 @@ async function* toRequests(
   yield v1SnapshotRestoreRequest(new Uint8Array(), replace);
   for await (const chunk of file) {
     // A stream with an encoding set yields strings, and decoding may have corrupted the data.
-    checkBytes('a chunk of file', chunk);
+    checkBytes('a chunk of the file', chunk);
     for (let at = 0; at < chunk.length; at += maxChunkBytes)
       yield v1SnapshotRestoreRequest(chunk.subarray(at, at + maxChunkBytes), replace);
   }

@@ -32,5 +32,5 @@ export function fromJson(value: Uint8Array, key: unknown): unknown {
 export function toInteger64(name: string, value: unknown): bigint {
   if (Number.isSafeInteger(value)) return BigInt(value as number);
   if (typeof value === 'bigint' && isInteger64(value)) return value;
-  throw new ArgumentError(`${name} is ${show(value)}; it must be an integer, as a bigint up to 64 bits`);
+  throw new ArgumentError(`${name} is ${show(value)}; it must be an integer: either a safe integer or a 64-bit bigint`);
 }

@@ -52,7 +52,10 @@ const silenceTimeoutMs = 10_000;
 /** The initial and maximum backoff before trying the next server. */
 const initialBackoffMs = 50;
 const maxBackoffMs = 1_000;
-/** How many `unsupported` errors to tolerate. During a rolling upgrade, another server may support watches. */
+/**
+ * The watch fails after this many `unsupported` errors. It does not fail on the first, because during a rolling upgrade
+ * another server may support watches.
+ */
 const maxUnsupported = 10;
 /** Temporary errors, after which a watch continues. */
 const transientCodes: ReadonlySet<ClientErrorCode> = new Set(['unavailable', 'timeout', 'busy', 'not-leader']);

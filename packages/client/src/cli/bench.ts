@@ -17,7 +17,7 @@ export interface BenchOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Latencies in microseconds, from the call to its response. */
+/** The throughput and latency of reads or writes. Latencies are in microseconds, from the call to its response. */
 interface BenchStats {
   readonly operations: number;
   readonly operationsPerSecond: number;
@@ -106,12 +106,17 @@ export function formatBench(result: BenchResult): string[] {
   if (result.reads.operations + result.writes.operations === 0) lines.push('nothing was measured');
   if (result.reads.operations > 0) lines.push(row('reads', result.reads));
   if (result.writes.operations > 0) lines.push(row('writes', result.writes));
-  if (result.misses > 0) lines.push(`${result.misses} reads missed because the cache is evicting keys`);
-  for (const [code, count] of Object.entries(result.errors)) lines.push(`${count} operations failed: ${code}`);
+  if (result.misses > 0) lines.push(`${formatCount(result.misses, 'read')} missed because the cache is evicting keys`);
+  for (const [code, count] of Object.entries(result.errors))
+    lines.push(`${formatCount(count, 'operation')} failed: ${code}`);
   lines.push(
     `the benchmark keys, dcache-bench-0 to dcache-bench-${result.keys - 1}, expire within ${Math.ceil(result.ttlMs / 60_000)} minutes`,
   );
   return lines;
+}
+
+function formatCount(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }
 
 function summarize(histogram: RecordableHistogram, seconds: number): BenchStats {

@@ -36,7 +36,7 @@ export async function withLocalNode(connection: Connection, action: Action): Pro
   const destination = await resolveDestination(connection, action.kind === 'ui' ? 'ui' : 'clients', effect === 'bulk');
   const { addresses, description, ownershipError } = destination;
   if (ownershipError && (effect === 'write' || effect === 'bulk')) throw ownershipError;
-  // Before a command changes or copies many keys (`bulk`), say where it runs, unless the command line says so.
+  // Before a command changes or copies many keys (`bulk`), print its address, unless the user passed it as a flag.
   const isAddressImplicit = connection.isDefaultAddress || process.env['DCACHE_CLIENT_ADDR'] === addresses.join();
   if (effect === 'bulk' && isAddressImplicit && !connection.isJson)
     printHint(`running ${action.kind} against ${addresses.join()}${description ? ` (${description})` : ''}`);
@@ -71,7 +71,8 @@ async function resolveDestination(
   // Scripts rely on the default address, so a server there has priority.
   if (candidates.length > 0 && purpose === 'clients' && (await isListening(connection.addresses[0]!))) {
     const shell = readShellSettings(connection);
-    // A bulk command must not guess if the environment points to the embedded node, which is provably the user's.
+    // The target of a bulk command is ambiguous if the environment refers to an embedded node that is known to belong
+    // to the user's application.
     const isAmbiguous = isBulk && (shell.dataDir || shell.backup) && !ownershipErrorOf(candidates[0]!, connection);
     if (isAmbiguous)
       throw new ClientError(
@@ -216,7 +217,7 @@ async function findNodeIn(directory: string): Promise<RunningNode> {
   if (owner && (!owner.options || !owner.questions))
     throw new ClientError(
       'unsupported',
-      `the node in ${directory} is older than 0.6.0; give it a port, and use --addr`,
+      `the node in ${directory} is older than 0.6.0 and cannot be reached through its data directory; configure a port for it, and use --addr`,
     );
   const status = owner && !(await isCopiedDirectory(directory, owner)) && (await queryStatus(owner));
   if (status)

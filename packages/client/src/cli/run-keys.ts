@@ -107,7 +107,7 @@ function keyJsonFields(key: Uint8Array): object {
   return isUtf8(key) ? { key: Buffer.from(key).toString() } : { keyBase64: Buffer.from(key).toString('base64') };
 }
 
-/** Formats a key for output. With `--null`, the key is printed unchanged, and must not contain a null byte. */
+/** Formats a key for output. With `--null`, returns the key unchanged, or throws if it contains a null byte. */
 function keyText(key: Uint8Array, isNullTerminated: boolean): Uint8Array | string {
   if (!isNullTerminated) return formatKey(key, process.stdout.isTTY === true);
   if (key.includes(0))

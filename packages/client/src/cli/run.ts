@@ -141,7 +141,7 @@ export async function printEntry(
     await write(process.stdout, Buffer.from(text), signal);
     if (escaped > 0)
       process.stderr.write(
-        `dcache-client: ${escaped} bytes are not text and are shown as \\xNN; redirect to a file or pipe for the raw bytes\n`,
+        `dcache-client: ${escaped === 1 ? '1 byte is not text and is' : `${escaped} bytes are not text and are`} shown as \\xNN; redirect to a file or pipe for the raw bytes\n`,
       );
   } else await write(process.stdout, value, signal);
   return ExitCode.ok;
@@ -263,8 +263,10 @@ function withReplaceHint({ code, message }: ClientError, replace: boolean): stri
 }
 
 function formatRestored({ restored, expired, skipped, evicted }: RestoreResult): string {
-  const evictionNote = evicted === 0 ? '' : `, ${evicted} were evicted because the cache is smaller than the snapshot`;
-  return `restored ${formatEntryCount(restored)}; ${expired} had expired, ${skipped} were skipped${evictionNote}`;
+  const verbFor = (count: number): string => (count === 1 ? 'was' : 'were');
+  const evictionNote =
+    evicted === 0 ? '' : `, ${evicted} ${verbFor(evicted)} evicted because the cache is smaller than the snapshot`;
+  return `restored ${formatEntryCount(restored)}; ${expired} had expired, ${skipped} ${verbFor(skipped)} skipped${evictionNote}`;
 }
 
 /** Waits for the promise. `toText` converts the message of a `ClientError` for the command line. */

@@ -16,7 +16,7 @@ interface UnresponsiveServer {
 /** Stands in for the name of a server that is known only by its address. */
 const unknownName = '-';
 
-/** The output of `dcache-client status`. */
+/** The information that `dcache-client status` prints. */
 export interface ClusterStatus {
   readonly views: readonly ReportedView[];
   /** The members that were not queried, because the node does not report their addresses. */

@@ -50,13 +50,14 @@ export function addImportCommand(
         'dryRun',
       ),
     )
-    .option('--no-sync', 'with --follow: do not connect as a replica; a replica can cause the source to fork');
+    .option('--no-sync', 'with --follow: do not connect as a replica; a replica can make the source fork a process');
   addCopyOptions(importCommand, 'source').action((sources: string[], flags: Flags, self: Command) => {
     const urlText = sources.find(isUrl);
     const url = urlText === undefined ? undefined : parseSourceUrl(urlText);
     if (url && sources.length > 1)
       self.error('error: specify either files or a single URL; for a cluster, the URL of any node is enough');
-    if (flags.follow && !url) self.error('error: --follow needs a running server, such as redis://old-host:6379');
+    if (flags.follow && !url)
+      self.error('error: --follow requires the URL of a running server, such as redis://old-host:6379');
     onAction({
       kind: 'import',
       files: url ? [] : sources,

@@ -43,7 +43,8 @@ function rejectFlags(words: readonly string[], program: Command): void {
 }
 
 /**
- * Accepts long flags with one dash. Other words, the values of flags, and the arguments after `--` stay as they are.
+ * Rewrites long flags that have one dash, such as `-addr`, to have two. Leaves the values of flags and the arguments
+ * after `--` unchanged.
  */
 function withDoubleDashFlags(args: readonly string[], program: Command): string[] {
   const options = [program, ...program.commands].flatMap((command) => command.options);

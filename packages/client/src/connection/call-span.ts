@@ -27,7 +27,8 @@ export function startSpan(operation: string, batchSize = 1): CallSpan | undefine
   if (!tracing) return undefined;
   const { tracer, registry } = tracing;
   const parent = registry.context?.active() ?? contextOf({});
-  // Without a context manager, no call has a parent, so requiring one would disable tracing.
+  // Trace only calls that have a parent span. Skip this check if there is no context manager, because then no call has
+  // a parent.
   if (registry.context && !parent.getValue(spanKey)) return undefined;
   const attributes = {
     'db.system.name': 'dcache',
@@ -74,7 +75,7 @@ function toMetadata(carrier: Record<string, unknown>): string[] {
   );
 }
 
-/** The context for an application without a context manager. */
+/** Creates a minimal trace context, for an application without a context manager. */
 function contextOf(values: Readonly<Record<symbol, unknown>>): TraceContext {
   return {
     getValue: (key) => values[key],

@@ -5,7 +5,7 @@ import { maxWaitFraction } from './waiting-calls.js';
 
 /** The minimum time for an attempt, so that a call with a very short timeout cannot cancel it for the other calls. */
 const minAttemptMs = 250;
-/** A write is not retried this close to its deadline, so its request can end this much earlier. */
+/** How long before its deadline a request may give up, because a write is not retried when little time remains. */
 const deadlineMarginMs = 60;
 
 /**
@@ -103,7 +103,7 @@ export class SharedLimit {
 
   #stopAtDeadline(callIndex: number): void {
     const stop = (): void =>
-      this.#onStop(callIndex, new ClientError('timeout', `${this.address || 'the cluster'}: no response in time`));
+      this.#onStop(callIndex, new ClientError('timeout', `${this.address || 'the cluster'}: the request timed out`));
     const timer = setTimeout(stop, Math.max(0, this.#limits[callIndex]!.deadlineMs - performance.now()));
     this.#cleanups.push(() => clearTimeout(timer));
   }

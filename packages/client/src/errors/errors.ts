@@ -73,8 +73,8 @@ export interface Failure {
 }
 
 /**
- * Servers up to 0.7.0 report these details only in the error text. Match the text only if the trailing metadata does
- * not contain the detail.
+ * Patterns that extract the details of a failure from its message. Servers up to 0.7.0 report these details only in the
+ * message. Use a pattern only if the trailing metadata does not contain the detail.
  */
 const legacyPatterns = {
   noLeader: /leader/,
@@ -123,7 +123,7 @@ export function toFailure(error: CallFailure, address: string): Failure {
     case Status.deadlineExceeded:
       return fail(isUnprocessed ? 'undone' : 'unknown', 'timeout', {
         isLinkDown: true,
-        message: 'no response in time',
+        message: 'the request timed out',
       });
     case Status.cancelled:
     case Status.unknown:
@@ -132,7 +132,7 @@ export function toFailure(error: CallFailure, address: string): Failure {
       return fail('unknown', 'internal');
     case Status.resourceExhausted:
       if (legacyPatterns.tooLarge.test(details)) return tooLarge(error, address);
-      // This is the wording of other gRPC implementations, so the limit is a proxy's.
+      // dcache does not use this wording, so the limit must come from a proxy with another gRPC implementation.
       if (/larger than max/.test(details)) return { ...tooLarge(error, address), isForeign: true };
       return fail('final', 'busy');
     case Status.unimplemented:

@@ -57,7 +57,7 @@ export function finalError(failure: Failure, callKind: CallKind, mayBeApplied: b
   const isTimeout = error.code !== 'internal';
   // The server's message for `unknown-outcome` says that a write may have been applied. That would be misleading for
   // this call, so describe the failure as a timeout.
-  const message = error.code === 'unknown-outcome' ? `${address}: no response in time` : error.message;
+  const message = error.code === 'unknown-outcome' ? `${address}: the request timed out` : error.message;
   if (callKind === 'read') return isTimeout ? new ClientError('timeout', message, { cause: error }) : error;
   // Tell the caller that the write did not happen, unless the server has already said so.
   const writeMessage = stated === 'undone' ? message : `${message}; nothing was written`;

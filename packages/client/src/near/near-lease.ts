@@ -73,10 +73,11 @@ export class NearLease {
       const response = await this.#servers.call(cacheServiceV1.getNear, request, 'leader', 'read', limit);
       if (response === sessionExpired) return undefined;
       const { entry, keep } = fromV1GetNearResponse(response);
-      // After a reconnect, the cache has a new ID, under which the leader does not know that it holds this key.
+      // Do not cache the value if the cache has reconnected during the read. The leader recorded the key under the old
+      // cache ID, so it would not invalidate the key.
       return { entry: entry as EntryView | undefined, keep: keep && cache === this.#cacheId };
     } catch (error) {
-      // The new leader runs an earlier version.
+      // Leadership has moved to a node that runs an earlier version, which does not grant leases.
       if (error instanceof ClientError && error.code === 'unsupported') return undefined;
       throw error;
     }

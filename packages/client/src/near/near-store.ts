@@ -13,7 +13,7 @@ export interface NearEntry {
 
 /** Approximate memory overhead per entry, excluding its name and value. */
 const overheadBytes = 700;
-/** Expiry times are grouped into spans of this width. All entries in a span are removed together when it begins. */
+/** Expiry times are grouped into spans of this width. When a span begins, all of its entries are removed together. */
 const spanMs = 50;
 
 /**

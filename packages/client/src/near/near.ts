@@ -4,7 +4,7 @@ import type { Bytes } from '../options/argument.js';
 import type { NearOptions } from '../options/options.js';
 import { type NearEntry, NearStore, nameOf } from './near-store.js';
 
-/** Pause before the next attempt after an error, in milliseconds. */
+/** The delay before `follow` is restarted after it returns or fails, in milliseconds. */
 const retryMs = 500;
 /** At the `local` level, this many hits within an event loop turn share one clock reading. */
 const hitsPerClockCheck = 64;
@@ -28,7 +28,10 @@ export interface ReadResult {
   readonly keep: boolean;
 }
 
-/** A read in progress. Its result is cached if the revision is at least `minRevision`. Infinity means never. */
+/**
+ * A read in progress. Its result is cached only if its revision is at least `minRevision`, so a `minRevision` of
+ * Infinity prevents caching.
+ */
 interface Fill {
   readonly name: string;
   minRevision: number;

@@ -75,7 +75,9 @@ export function toCondition({ ifAbsent, ifPresent, ifRevision }: ConditionOption
   checkInteger(`${prefix}ifRevision`, ifRevision, 0, Number.MAX_SAFE_INTEGER);
   const conditionCount = Number(ifAbsent ?? false) + Number(ifPresent ?? false) + Number(ifRevision !== undefined);
   if (conditionCount > 1)
-    throw new ArgumentError('a write has several conditions; use only one of ifAbsent, ifPresent and ifRevision');
+    throw new ArgumentError(
+      'a write cannot have several conditions; use only one of ifAbsent, ifPresent and ifRevision',
+    );
   if (ifAbsent) return { type: ConditionType.absent, revision: 0 };
   if (ifPresent) return { type: ConditionType.present, revision: 0 };
   if (ifRevision === undefined) return undefined;

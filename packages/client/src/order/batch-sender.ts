@@ -66,8 +66,8 @@ export class BatchSender {
     } finally {
       sharedLimit.end();
     }
-    // An outcome's `case` is the call's method or `error`. It is missing for a read that the server skipped. If such a
-    // read can be retried, it is sent alone.
+    // An outcome's `case` is either the call's method or `error`. It is missing for a read that the server skipped.
+    // Such a read is resent in its own request, unless it could observe a later write from this batch.
     const hasAllResults = outcomes.length > 0 && outcomes.every((outcome) => outcome.case);
     const overtaken = hasAllResults ? [] : overtakenReads(members, outcomes);
     for (const read of overtaken) fail(read, stopReason(read.call.limit, this.#caller.closing) ?? lostReadError());

@@ -6,8 +6,9 @@ import type { Entry, Position } from './key-order.js';
 const maxSharedBytes = 65_536;
 
 /**
- * Selects the calls for one request. Calls wait in one queue per key: an `Entry` is a call's place in one queue, and
- * its `Position` holds all of its entries. A call may join the batch if all the calls that block it have joined.
+ * Selects the calls for one request. Calls wait in one queue per key. An `Entry` is a call's place in one of these
+ * queues. A `Position` holds all the entries of one call, and therefore also identifies that call. A call may join the
+ * batch once all the calls that block it have joined.
  */
 export class Batch {
   /** The selected calls, in the order in which they must run. */

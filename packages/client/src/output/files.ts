@@ -39,7 +39,7 @@ function checkedStdout(): 'stdout' {
   return 'stdout';
 }
 
-/** Throws a `FileError` if `name` is a terminal, because a snapshot is binary data. */
+/** Throws a `FileError` if `fd` is a terminal, because a snapshot is binary data. `name` appears in the message. */
 export function rejectTerminal(fd: number, name: string, purpose: 'read' | 'written'): void {
   if (!isatty(fd)) return;
   const advice =

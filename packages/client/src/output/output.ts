@@ -3,7 +3,7 @@ import { show } from '@dcache/base';
 import { ClientError } from '../errors/errors.js';
 import { reportError } from './error-report.js';
 
-/** Prints a message, so that users can distinguish a missing value from an empty one. */
+/** Reports that a key does not exist, so that users can distinguish a missing value from an empty one. */
 export function reportMissing(key: string): void {
   reportError(/* isJson */ false, `key ${show(key)} does not exist [not-found]`, { code: 'not-found', message: '' });
 }

@@ -6,7 +6,8 @@ import { splitAddress } from '../options/address.js';
 import { ConnectionLostError, listOf, textOf } from './wire.js';
 
 /*
- * The primaries of a Redis Cluster. A primary without slots can still hold the keys of a slot that is migrating to it.
+ * Finds the primaries of a Redis Cluster. Primaries without slots are included, because they can hold the keys of a
+ * slot that is migrating to them.
  */
 
 interface Member {
@@ -34,8 +35,8 @@ export function addressInSlots(server: readonly ServerReply[], reporterAddress: 
 }
 
 /**
- * Formats an address that the server `reporterAddress` has reported. An empty host means that server's host. So does
- * `?`, which is safe because a wrong server redirects again.
+ * Formats an address that the server at `reporterAddress` has reported. If the host is empty or unknown (`?`), uses the
+ * reporter's host. A wrong guess is harmless, because a server that does not own the key redirects again.
  */
 export function addressOf(host: string, port: string, reporterAddress: string): string {
   return formatAddress(host === '' || host === '?' ? splitAddress(reporterAddress).host : host, Number(port));

@@ -14,7 +14,7 @@ export function isUrl(source: string): boolean {
   return /^[a-z][a-z\d+.-]*:\/\//i.test(source);
 }
 
-/** Parses a Redis URL. Throws a `TypeError` if it is invalid; the message never contains the password. */
+/** Parses a Redis URL. Throws an `ArgumentError` if it is invalid; the message never contains the password. */
 export function parseSourceUrl(text: string, name = 'the source'): SourceUrl {
   try {
     const { protocol, hostname, port, username, password, pathname, search, hash } = new URL(text);
@@ -31,7 +31,7 @@ export function parseSourceUrl(text: string, name = 'the source'): SourceUrl {
     };
   } catch {
     throw new ArgumentError(
-      `${name} is not a valid URL; it must be redis://user:password@host:port/database, where only the host is required, or rediss:// for TLS, with percent-encoding in the password`,
+      `${name} is not a valid URL; it must be redis://user:password@host:port/database (rediss:// for TLS). Only the host is required, and the password must be percent-encoded`,
     );
   }
 }

@@ -20,15 +20,15 @@ export const clusterTlsFlags: TlsFlags = {
 /** The stage at which a connection failed before its first reply. */
 export type Stage = 'connecting' | 'plain' | 'handshake' | 'secured';
 
-/** Returns advice for a connection that has failed with this error code, which may be empty. */
+/** Returns TLS advice for a failed connection. `code` is the socket error's code, or empty if there is none. */
 export function tlsAdvice(stage: Stage, code: string, { prefix, turnOn, turnOff }: TlsFlags): string | undefined {
   if (stage === 'connecting') return undefined;
-  if (stage === 'plain') return `if this port needs TLS, ${turnOn}`;
+  if (stage === 'plain') return `if this port requires TLS, ${turnOn}`;
   if (code.includes('ALTNAME')) return `specify a name from its certificate with ${prefix}-server-name`;
   if (/CERT_(HAS_EXPIRED|NOT_YET_VALID)/.test(code)) return "renew its certificate, or correct this machine's clock";
   if (/SELF_SIGNED|UNABLE_TO_|UNTRUSTED|CERT_SIGNATURE/.test(code))
     return `specify its CA certificate with ${prefix}-ca-file`;
   if (stage === 'secured' || code.includes('ALERT'))
     return `if it requires a client certificate, specify one that it trusts with ${prefix}-cert-file and ${prefix}-key-file`;
-  return `if this port has no TLS, ${turnOff}`;
+  return `if this port does not use TLS, ${turnOff}`;
 }

@@ -44,7 +44,9 @@ export class Wire {
   #stage: Stage | undefined = 'connecting';
   /** Set when the connection has ended. */
   failure: ConnectionLostError | undefined;
-  /** Called first for each reply. Returns true for a push message, which belongs to no command. */
+  /**
+   * Receives each reply before it is matched to a command. Returns true to consume the reply, such as a push message.
+   */
   interceptReply: ((reply: ServerReply) => boolean) | undefined;
   /** If set, it receives all bytes, and replies are not parsed. It can throw to close the connection. */
   onBytes: ((chunk: Buffer) => void) | undefined;

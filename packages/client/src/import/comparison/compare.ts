@@ -62,7 +62,7 @@ export async function compareLibraries(
         );
 }
 
-/** Whether a key can never expire, either through its own TTL or through the TTLs of all its fields. */
+/** Whether a key never expires: it has no TTL, and at least one of its items has no TTL either. */
 export function isPermanent({ expiresAtMs, digest }: ExpectedKey): boolean {
   return expiresAtMs === 0 && digest.isPermanent;
 }
@@ -146,7 +146,7 @@ function differenceOf(
   const soonMs = target.nowMs + expiryToleranceMs;
   const expiresSoon = (timeMs: number): boolean => timeMs > 0 && timeMs < soonMs;
   const isGone = actualExpiry === missingKeyExpiry || expiresSoon(actualExpiry);
-  // A missing or expiring key is no difference if the source's key is also about to expire, or has nothing to compare.
+  // Accept a missing or expiring key if the source's key is also about to expire, or has nothing to compare.
   if (isGone && (expiresSoon(expiresAtMs) || digest.items === 0)) return undefined;
   if (actualExpiry === missingKeyExpiry) return `it is missing in ${target.direction.product}`;
   if (!(actual instanceof Digest)) return `it cannot be compared: ${actual.message}`;

@@ -57,7 +57,7 @@ export class CopiedKeys {
   }
 
   /**
-   * Records the state of a key. Returns whether it is new, or has a different value, or an expiry time that differs by
+   * Records the state of a key. Returns true if the key is new, its value has changed, or its expiry time has moved by
    * more than `toleranceMs`.
    */
   record(name: KeyName, checksum: number, expiresAtMs: number, toleranceMs: number): boolean {

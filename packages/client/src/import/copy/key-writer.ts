@@ -135,7 +135,7 @@ export class KeyWriter implements FileVisitor {
     if (items.length > 0) this.#writeItems();
     if (!current.hasWrites) return;
     current.isCounted = true;
-    // With a constant checksum and expiry time, only a new key counts as changed.
+    // Record the key with a constant checksum and expiry time, so that `record` returns false only for a repeated key.
     const isDuplicate = this.seenKeys?.record(current, 0, 0, 0) === false;
     if (isDuplicate) this.#report.partial.add(current, 'it occurs in several files, and only the last value is kept');
     else this.#report.keys++;
@@ -215,7 +215,7 @@ export class KeyWriter implements FileVisitor {
         continue;
       }
       if (this.loadedLibraries.has(name))
-        report.problems.add(`several files have the library ${name}, and only the last version is kept`);
+        report.problems.add(`several files contain the library ${name}, and only the last version is kept`);
       this.loadedLibraries.set(name, code);
     }
     report.libraries = this.loadedLibraries.size;

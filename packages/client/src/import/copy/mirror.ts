@@ -145,7 +145,7 @@ export class Mirror {
     await this.copyLibraries(source);
   }
 
-  /** Copies these keys in all databases. */
+  /** Rereads these keys from every copied database, and writes or deletes those that have changed. */
   async refresh(source: Source, address: string, names: readonly Uint8Array[]): Promise<void> {
     await this.#discoverDatabases(source, address);
     for (const database of this.#databases)
@@ -190,7 +190,7 @@ export class Mirror {
           );
   }
 
-  /** Records which of a server's databases are copied, and returns their key counts. */
+  /** Adds a server's databases to `#databases`, and returns their key counts. Omits databases that the URL excludes. */
   async #discoverDatabases(source: Source, address: string): Promise<Map<number, number>> {
     const { database: selectedDatabase, report } = this.#options;
     const counts = await source.keyCounts(address);

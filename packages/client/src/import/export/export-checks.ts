@@ -51,7 +51,7 @@ export async function prepareExport(options: ExportCheck): Promise<void> {
     if (keys > 0 && existing === 'replace' && isOutsideUrl)
       throw new ClientError(
         'precondition-failed',
-        `the URL selects database 0, but --replace would also delete ${formatCount(keys, 'key')} in database ${database}; to confirm that, remove /0`,
+        `the URL selects database 0, but --replace would also delete ${formatCount(keys, 'key')} in database ${database}; to delete those keys too, remove /0 from the URL`,
       );
   }
   const hasLibraries = await target.hasLibraries();
@@ -77,13 +77,14 @@ export async function prepareExport(options: ExportCheck): Promise<void> {
     );
   const policy = (await target.info()).get('maxmemory_policy') ?? 'noeviction';
   if (policy !== 'noeviction' && source.info.get('maxmemory_policy') === 'noeviction')
-    report.notes.add(`the target evicts keys (${policy}), unlike the source; queues and sessions need noeviction`);
+    report.notes.add(`the target evicts keys (${policy}), unlike the source; queues and sessions require noeviction`);
 }
 
 /** Reads the whole source first, so that the target's data is never replaced by a copy that cannot be completed. */
 async function checkReplacement(options: ExportCheck, missing: ReadonlyMap<Capability, string>): Promise<void> {
   const { source, target, signal } = options;
-  const advice = 'nothing was deleted. To export what fits, empty the target yourself, or use --merge';
+  const advice =
+    'nothing was deleted. To export only the keys that the target accepts, empty the target first or use --merge';
   const requireCapability = (capability: Capability): void => {
     if (missing.has(capability))
       throw new ClientError(

@@ -32,11 +32,11 @@ export class RedisTarget extends Target {
   #runIds: readonly (string | undefined)[] = [];
   #isConnected = false;
   #isReleased = false;
-  /** How often a primary was found restarted or replaced, which may have lost acknowledged writes. */
+  /** How many times a primary has restarted or been replaced, which may have lost acknowledged writes. */
   losses = 0;
   /** The databases that the export writes. */
   readonly databases: Set<number> = new Set();
-  /** Whether a non-empty database may be added to `databases` later. */
+  /** Whether `--merge` is set, which allows the export to start writing to a database that already has keys. */
   isMerging = false;
 
   /** Rejects with a `ClientError` unless this kind of server can receive an export. */
@@ -174,7 +174,7 @@ export class RedisTarget extends Target {
     if (!this.databases.has(database) && !this.isMerging && (await this.sizeOf(database)) > 0)
       throw new ClientError(
         'precondition-failed',
-        `the export is incomplete: the source now uses database ${database}, in which the target has keys; repeat it with --replace or --merge`,
+        `the export is incomplete: the source now uses database ${database}, in which the target has keys; repeat the export with --replace or --merge`,
       );
     this.databases.add(database);
   }
@@ -247,5 +247,5 @@ function checkServerSupported(address: string, info: Info): void {
   // Dragonfly and Upstash report the Redis version that they imitate. For them, the export relies on its later test of
   // the commands that it needs.
   if (Number.parseInt(version, 10) < 7 && !info.has('dragonfly_version') && !info.has('upstash_version'))
-    reject(`runs Redis ${version}; export needs Redis 7.0 or later, or Valkey`);
+    reject(`runs Redis ${version}; export requires Redis 7.0 or later, or Valkey`);
 }

@@ -19,7 +19,7 @@ interface Connection {
   isBusy: boolean;
 }
 
-/** The commands for one key, as positions in a pipeline, and where they go next. */
+/** The commands for one key, as positions in a pipeline, and the server to which they will be sent. */
 interface Route {
   readonly positions: number[];
   readonly address: string;
@@ -135,7 +135,10 @@ export class Shards {
       const match = reply instanceof ServerError && /^(MOVED|ASK) (\d+) (.*):(\d+)$/.exec(reply.message);
       if (!match) continue;
       if (this.#slotOwners.length === 0)
-        throw new ClientError('unsupported', `${from} is one of several shards; allow CLUSTER SLOTS for this user`);
+        throw new ClientError(
+          'unsupported',
+          `${from} is one of several shards, but did not list the others; allow CLUSTER SLOTS for this user`,
+        );
       const [, kind, slot, host, port] = match;
       const address = addressOf(host!, port!, from);
       if (kind === 'MOVED') this.#slotOwners[Number(slot)] = address;

@@ -43,7 +43,7 @@ export async function importFiles({
   if (target && existing === 'replace' && pipes.size > 0)
     throw new ClientError(
       'bad-argument',
-      '--replace checks the data before it deletes anything, so it needs a file instead of a pipe',
+      '--replace checks the data before it deletes anything, so it requires a file instead of a pipe',
     );
   // Check the files first, so that a corrupt file changes nothing.
   const dryRunReport = new Report(report.direction, /* isDryRun */ true);

@@ -19,7 +19,7 @@ export async function* gunzipped(chunks: AsyncIterable<Buffer>, chunkSize: numbe
         gunzip.destroy();
         gunzip = undefined;
       }
-    // This fails for a truncated member.
+    // Ending the stream throws if the last gzip member is truncated.
     if (gunzip) yield* gunzip.end();
   } finally {
     gunzip?.destroy();

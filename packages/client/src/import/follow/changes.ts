@@ -28,7 +28,10 @@ export class Changes {
     if (keys.size > previousSize) this.#bytes += key.length + keyOverheadBytes;
   }
 
-  /** Removes the tracked keys, and calls `copy` with each server's share. If `copy` rejects, all are tracked again. */
+  /**
+   * Removes the tracked keys, and calls `copy` once per server with the keys that it reported. If `copy` rejects, all
+   * the keys are tracked again.
+   */
   async take(copy: (address: string, keys: readonly Uint8Array[]) => Promise<void>): Promise<void> {
     const snapshot = Array.from(this.#keys, ([address, names]) => ({
       address,

@@ -83,8 +83,9 @@ export class Follower {
   #initialKeyCount = 0;
   /** All changes made before this time have been copied. Undefined until the initial copy is complete. */
   #syncedUntilMs: number | undefined;
-  /** When the total of copied writes and deletions last grew, and that total. */
+  /** The time at which `#copiedChangeCount` last grew. */
   #changedAtMs = 0;
+  /** The total number of copied writes and deletions, as of the last lag report. */
   #copiedChangeCount = 0;
 
   constructor(options: FollowOptions) {
@@ -133,7 +134,10 @@ export class Follower {
       }
   }
 
-  /** Returns the signal while an interrupt would cancel the import instead of starting the comparison. */
+  /**
+   * The interrupt signal until the initial copy is complete, and then undefined. A later interrupt starts the
+   * comparison instead of cancelling the import.
+   */
   get #cancelSignal(): AbortSignal | undefined {
     return this.#syncedUntilMs === undefined ? this.#options.signal : undefined;
   }
@@ -154,7 +158,8 @@ export class Follower {
   }
 
   /**
-   * Opens a feed for each primary: replication if possible, or else key tracking. Without either, only scans remain.
+   * Opens a feed for each primary, using replication if possible and key tracking otherwise. If a server supports
+   * neither, its changes are found only by full passes.
    */
   async #openFeeds(source: Source): Promise<void> {
     const { display, maySync } = this.#options;

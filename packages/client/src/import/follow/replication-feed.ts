@@ -132,7 +132,10 @@ export class ReplicationFeed implements Feed {
     else if (this.#state === 'commands') this.#wire.post('REPLCONF', 'ACK', '0');
   }
 
-  /** A server that is shutting down waits for lagging replicas. The import always appears to lag, so it disconnects. */
+  /**
+   * Disconnects if the server is shutting down. The server would otherwise wait for this replica, which always appears
+   * to lag.
+   */
   async #disconnectIfShuttingDown(): Promise<void> {
     const wire = await this.#source.connect(this.#wire.address);
     const info = parseInfo(await wire.call('INFO', 'server').finally(() => wire.close()));

@@ -52,7 +52,8 @@ export class PagedValue {
    */
   async *parts(): AsyncGenerator<ValuePart> {
     const digest = newDigest({ nowMs: this.#value.nowMs() });
-    // Also covers what the comparison omits: consumers, and fields that expire soon.
+    // The checksum uses a second digest, which also covers what the comparison omits: consumers, and fields that expire
+    // soon.
     const fullDigest = new Digest(0);
     for await (const sourcePart of readLarge(this.#value)) {
       const part = shiftPart(sourcePart, this.#shiftMs);

@@ -3,7 +3,8 @@ import { listOf, parseLibraries, textOf } from '../../redis/wire.js';
 import type { Source } from './source.js';
 
 /*
- * Reads source data other than keys. Redis Cluster does not replicate it between primaries, so each is queried.
+ * Reads source data other than keys. Redis Cluster does not replicate such data between primaries, so every primary is
+ * queried.
  */
 
 export interface SourceLibraries {

@@ -65,7 +65,10 @@ export class Source {
   readonly #wires = new Map<string, Wire>();
   readonly #selectedDatabases = new WeakMap<Wire, number>();
   #isClosed = false;
-  /** Adapts to the size of recent values. It at most doubles per request, in case the next values are larger. */
+  /**
+   * The number of keys to read per request. It adapts to the size of recent values, but at most doubles per request, in
+   * case the next values are larger.
+   */
   #keysPerRequest = 8;
   #isCluster = false;
   /** The addresses of the servers that have the keys. */
@@ -87,7 +90,7 @@ export class Source {
         if (!(error instanceof ConnectionLostError) || at === seeds.length - 1) throw error;
       }
     }
-    throw new RangeError('no address');
+    throw new RangeError('at least one source address is required');
   }
 
   private constructor(options: SourceOptions) {
@@ -249,7 +252,7 @@ export class Source {
       if ((await this.#fetchPrimaries(primaries[0]!)).join() === primaries.join()) return primaries;
       if (attempt === agreementAttempts || this.#options.signal?.aborted)
         throw new ConnectionLostError(
-          `${seed} and ${primaries[0]} disagree about the primaries; compare their CLUSTER NODES`,
+          `${seed} and ${primaries[0]} disagree about the primaries; compare the output of CLUSTER NODES on both servers`,
         );
       await delay(agreementPauseMs);
     }

@@ -15,7 +15,9 @@ export class Fence {
   readonly #id = randomUUID();
   /** The connection that is currently watching the fence key. */
   #watcher: Wire | undefined;
-  /** How many commands `nextMarkCommand` has issued. Gives each of them a new value to write. */
+  /**
+   * How many commands `nextMarkCommand` has issued. Each command writes this count, so that the value always changes.
+   */
   #markCount = 0;
   /** Whether this import has written the fence key since it last found the key missing. */
   #shouldKeyExist = false;

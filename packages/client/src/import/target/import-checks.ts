@@ -23,9 +23,9 @@ export async function checkImportReplacement(
       `${fault}; nothing was deleted. To import anyway, use --merge, after FLUSHDB or FLUSHALL if necessary`,
     );
   const info = await target.info();
-  // If the URL selects a database, all other databases must be empty. Otherwise, every database may be replaced.
+  // If the URL selects a database, all other databases must be empty.
   for (const [other, keys] of keyCounts(info))
-    if (other !== (database ?? other))
+    if (database !== undefined && other !== database)
       throw rejectionError(
         'precondition-failed',
         `the URL selects database ${database}, but --replace would also delete ${formatCount(keys, 'key')} in database ${other}`,

@@ -145,7 +145,8 @@ export class NodeTarget extends Target {
   /** Updates `losses` and the clock. Do not call it in a dry run, because it creates the fence. */
   async refresh(): Promise<void> {
     this.#isFenced = true;
-    // Even an empty pipeline checks the fence. If the first finds the key missing, the second counts the loss.
+    // Send two empty pipelines, because each pipeline checks the fence. If the first finds the fence key missing, the
+    // second counts the loss.
     await this.sendPipeline(0, []);
     await this.sendPipeline(0, []);
     await this.#withRetries((wire) => this.updateClock(wire));

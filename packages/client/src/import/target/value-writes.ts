@@ -41,7 +41,7 @@ export function entryWrite(key: Uint8Array, { id, fields }: DumpedEntry): Write 
   return { args: ['XADD', key, idText(id), ...fields], alreadyAppliedPattern: /equal or smaller/ };
 }
 
-/** `XCLAIM` cannot recreate pending entries that were deleted from the stream. */
+/** The loss to report for pending entries that were deleted from the stream, which `XCLAIM` cannot recreate. */
 export const deletedPendingMessage = 'entries that were deleted from the stream are no longer pending';
 
 /**

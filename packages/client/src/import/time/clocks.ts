@@ -66,7 +66,8 @@ export class Clocks {
   }
 
   /**
-   * Measures a server's shift. The old shift is kept unless it is certainly wrong, because a change recopies all keys.
+   * Measures a server's shift. The old shift is kept unless it is certainly wrong, because a new shift causes all keys
+   * to be copied again.
    */
   async measure(wire: Wire): Promise<void> {
     const sourceClock = await readClock(wire);
