@@ -80,7 +80,7 @@ describe('a node with a backup', { concurrency: 3 }, () => {
       site.start('strict', { backupRequired: true }),
       /no backup found at .*; check the URL.*backupRequired/,
     );
-    await assert.rejects(site.start('unset', { backupRequired: true, backup: '' }), /backupRequired needs/);
+    await assert.rejects(site.start('unset', { backupRequired: true, backup: '' }), /backupRequired requires/);
     assert.equal(site.s3.objects.size, 0);
     assert.match((await site.start('first')).log, /which is empty; if you expected data/);
     await site.start('strict', { backupRequired: true });

@@ -227,7 +227,7 @@ test('unusable files, and unprotected listening on all addresses, are refused wi
       ['--id', 'y', ...withCertificate(good), '--peer-tls-ca-file', nodesCa.cert],
       /--server-tls-cert-file .* is not valid for this node: it has the names x, localhost, but .* must match --id y\b/,
     ],
-    [['--peer-tls-ca-file', nodesCa.cert], /TLS needs --server-tls-cert-file/],
+    [['--peer-tls-ca-file', nodesCa.cert], /TLS requires --server-tls-cert-file/],
     [['--encrypt', 'short'], /--encrypt cannot be used: .*it must be 16, 24 or 32 bytes in base64/],
     [['--encrypt', 'YWI='], /--encrypt cannot be used: the key is 2 bytes; it must be 16, 24 or 32 bytes in base64\n$/],
     [['--auth-token-file', join(folder, 'nothing')], /--auth-token-file .*nothing cannot be read/],

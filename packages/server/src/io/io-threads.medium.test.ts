@@ -346,6 +346,6 @@ test('an older Node.js refuses I/O threads with a message that says what to do',
     () => new Server(options),
     ['darwin', 'win32'].includes(process.platform)
       ? /ioThreads does not work on macOS and Windows.*start without/
-      : /ioThreads needs Node\.js 22\.12, 23\.1 or later.*start the server with Node\.js 24/,
+      : /ioThreads requires Node\.js 22\.12, 23\.1 or later.*start the server with Node\.js 24/,
   );
 });

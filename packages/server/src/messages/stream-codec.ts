@@ -16,10 +16,10 @@ import type { Batch, Position, Slice } from './backlog.js';
  *   batch     position | origin:u64 | requestNumber | counts:bytes | body:bytes
  */
 
-// Append only: these numbers are the protocol.
+// These numbers are sent on the wire. Add new ones, but never change existing ones.
 export const FrameType = { request: 0, append: 1, ack: 2, collect: 3, report: 4 } as const;
 
-/** How complete a node's backlog is, as reported to a new leader. Append only: these numbers are the protocol. */
+/** How complete a node's backlog is, as reported to a new leader. Never change these numbers: they go on the wire. */
 export const BacklogState = {
   /** The node has restarted or has skipped batches, and has not caught up since. */
   incomplete: 0,
@@ -67,7 +67,7 @@ export interface Collect {
   readonly position: Position;
 }
 
-/** The response to `Collect`. Its sender then ignores all frames from earlier terms. */
+/** The response to `Collect`. After sending it, a node ignores all frames from earlier terms. */
 export interface Report {
   readonly type: typeof FrameType.report;
   readonly term: number;

@@ -19,8 +19,8 @@ export class NearCache {
   readonly #connection: NearConnection;
   readonly #grantLease: () => number;
   readonly #clock: Clock;
-  #lastSequence = 0;
-  /** Callbacks for messages that the client has not confirmed yet, in sequence order. */
+  #lastInvalidationNumber = 0;
+  /** The invalidations that the client has not confirmed yet, oldest first, each with its callback. */
   readonly #pendingAcks: { readonly number: number; readonly done: () => void }[] = [];
   #leaseUntilMs = Number.NEGATIVE_INFINITY;
   #isOpen = true;
@@ -57,7 +57,7 @@ export class NearCache {
    */
   invalidate(keys: readonly Uint8Array[] | 'all', done: () => void): void {
     if (!this.#isOpen) return;
-    const number = ++this.#lastSequence;
+    const number = ++this.#lastInvalidationNumber;
     this.#pendingAcks.push({ number, done });
     this.#connection.send(keys === 'all' ? { number, isAll: true } : { number, keys });
   }

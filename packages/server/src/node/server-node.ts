@@ -78,7 +78,7 @@ export class ServerNode {
     const { localNode, group, backup } = this.member;
     if (context.onDataLost && !backup) onRenewal(group, context.onDataLost);
 
-    // Membership changes delay requests. So do leader changes, which embedded nodes also announce through gossip.
+    // Expect slow requests after a gossip event. It signals a membership change or, on embedded nodes, a leader change.
     localNode.onGossip(() => {
       if (localNode.membersOf(localNode.log?.cluster).length > 0) metrics.slow.expectDelays();
     });

@@ -10,20 +10,21 @@ import { ServerNode } from './server-node.js';
 
 /** Logged when the old log is moved aside and may contain writes that are missing from the backup. */
 const recoveryAdvice =
-  'It may have acknowledged writes that the current cluster is missing. To recover them, start a separate server on a copy of that ' +
-  'directory, and copy the keys that you need (docs/runbooks/replaced-data.md)';
+  'It may have acknowledged writes that the current cluster is missing. To recover them, start a separate server ' +
+  'on a copy of that directory, and copy the keys that you need (docs/runbooks/replaced-data.md)';
 
 /** Interval for polling whether a former standby is ready, in milliseconds. */
 const readyPollMs = 20;
 /**
- * Duration of `hurryBackup` and `expectKill`. It exceeds the time that hosts allow between SIGTERM and SIGKILL, but is
- * finite because an application may keep running after a signal.
+ * How long `hurryBackup` and `expectKill` stay in effect. This exceeds the time that hosts allow between SIGTERM and
+ * SIGKILL, but is finite because an application may keep running after a signal.
  */
 const killWindowMs = 600_000;
 
 /**
- * Starts and stops the `ServerNode` of a process. When a standby is promoted or joins its successor, it replaces that
- * node with an empty one on the same ports (docs/design/failover.md). `Server` documents the public methods.
+ * Starts and stops the `ServerNode` of a process. When a standby is promoted or joins the cluster that took over, the
+ * supervisor replaces the node with an empty one on the same ports (docs/design/failover.md). `Server` documents the
+ * public methods.
  */
 export class Supervisor {
   readonly #nodeContext: NodeContext;

@@ -8,8 +8,8 @@ import type { NodeReport } from './node-report.js';
 import { isReady, type ServerStatus } from './status.js';
 
 /**
- * How long a new member delays readiness while a dead voter awaits demotion. The leader needs at most ten seconds, but
- * a limit is needed because it may be able to reach a voter that this node cannot.
+ * How long a new member stays unready while it waits for the leader to demote a dead voter, which takes at most ten
+ * seconds. The wait is limited because the voter may only appear dead to this node, and then is never demoted.
  */
 const deadVoterWaitMs = 15_000;
 /** A follower has not caught up if a linearizable read takes longer than this many milliseconds. */

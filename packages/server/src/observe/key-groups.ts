@@ -3,7 +3,7 @@ import { fromLatin1 } from '@dcache/base';
 import { databaseOf, isLibrariesKey, keyWithoutDatabase } from '@dcache/protocol/commands';
 import type { Store } from '@dcache/store';
 
-/** The size of the sample. */
+/** Maximum number of keys in the sample. */
 const maxSampledKeys = 50_000;
 /** If the sample leaves much of the memory unaccounted for, up to this many keys are scanned to find large entries. */
 const maxSearchedKeys = 2_000_000;
@@ -45,7 +45,7 @@ export interface KeyGroups {
   readonly unexplainedBytes: number;
 }
 
-/** The sampled totals for one prefix. `parent` is the next shorter prefix, and is undefined for a whole database. */
+/** The sampled totals for one prefix. `parent` is the next shorter prefix's tally, or undefined for a database. */
 interface Tally extends KeyGroup {
   readonly parent: Tally | undefined;
   /** The part of `keys` and `bytes` from keys that are too large to be typical, and so are not extrapolated. */

@@ -43,8 +43,8 @@ export async function isLive(args: readonly string[], environment: NodeJS.Proces
 }
 
 /**
- * Like `isLive`, for `dcache run`. Its node records a control port and key under `questions` in the owner file. Returns
- * false if they cannot be read.
+ * Like `isLive`, for `dcache run`. The process that owns the data directory records its control port and key in the
+ * `questions` field of `dcache.owner`. Returns false if that file cannot be read.
  */
 export async function isOwnerLive(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<boolean> {
   try {

@@ -29,8 +29,8 @@ const fatalLevel = 60;
 const warnLevel = 40;
 
 /**
- * A buffered `pino` destination. A slow reader neither blocks the node nor fills its memory: when `maxBytes` are
- * waiting, new lines are dropped and counted. The count is logged as soon as there is room. The oldest lines are kept,
+ * A buffered `pino` destination. A slow reader neither blocks the node nor fills its memory: once `maxBytes` are
+ * queued, new lines are dropped and counted. The count is logged as soon as there is room. The oldest lines are kept,
  * because they show how a problem began. Lines are written in batches, once per event loop turn.
  */
 export class LogOutput {
@@ -45,7 +45,7 @@ export class LogOutput {
   #unreportedDrops = 0;
   /** Whether a write is scheduled or pending. */
   #isBusy = false;
-  /** Bytes that another thread is writing. */
+  /** Size of the write that `writeInThread` has in progress, or 0 if there is none. */
   #bytesInThread = 0;
   #retryMs = firstRetryMs;
   /** Whether `flushSync` has timed out, in which case later calls do not wait for the target. */

@@ -48,7 +48,10 @@ function writeNow(fd: number, bytes: Uint8Array): number {
   }
 }
 
-/** Returns how many bytes to discard after an error: all if the reader is gone, or none to retry, as on a full disk. */
+/**
+ * Returns how many bytes to discard after a failed write. If the reader is gone, all of them are discarded. After any
+ * other error, such as a full disk, the result is 0, so that the write is retried.
+ */
 function bytesToDiscard({ code }: NodeJS.ErrnoException, bytes: Uint8Array): number {
   return code === 'EPIPE' || code === 'ECONNRESET' || code === 'EBADF' ? bytes.length : 0;
 }

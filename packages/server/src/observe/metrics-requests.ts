@@ -87,13 +87,14 @@ export class RequestMetrics {
   /** Counts subscribers that were disconnected because this node missed messages, or because they read too slowly. */
   readonly disconnectedSubscribers: Record<'gap' | 'slow', number> = { gap: 0, slow: 0 };
   /**
-   * How often acknowledged writes may have been lost, and the latest time. Survives the replacement of a standby node.
+   * How many times acknowledged writes may have been lost, and when that last happened. These values are kept when a
+   * standby node is replaced.
    */
   writeLosses: { readonly count: number; readonly lastAtMs: number } = { count: 0, lastAtMs: 0 };
   /** Counts the reads from clients passed to `accelerate()`, by the thread that served them. */
   readonly accelerated: Record<'application' | 'node', number> = { application: 0, node: 0 };
 
-  /** `debug` is a logger that writes debug lines. Without it, requests have no IDs. */
+  /** `logger` receives the warning about a large value. If `debug` is set, every request gets an ID and is logged. */
   constructor(
     slow: SlowLog,
     options: {
@@ -207,7 +208,7 @@ export class RequestMetrics {
     this.#errors.set(name, (this.#errors.get(name) ?? 0) + 1);
   }
 
-  /** Logs the error once if it concerns the value size limit. */
+  /** Passes an error on to `noteLargeValue` if it concerns the value size limit. */
   noteError(protocol: string, message: string): void {
     if (this.#largeValueLogger && isAboutValueLimit(message)) this.noteLargeValue(protocol, message);
   }

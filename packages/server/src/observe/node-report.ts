@@ -7,7 +7,7 @@ export interface NodeReport
     Pick<ServerStatus, 'raftId' | 'rpcAddr' | 'cluster' | 'role' | 'leader' | 'entries' | 'stateHash' | 'servers'> {
   /** Returns undefined on a node without gossip. Like `gossip`, it is called only while the node is running. */
   readonly serf: () => NodeStats['serf'];
-  /** Undefined on a node without members. */
+  /** Undefined on a node that does not form a cluster. */
   readonly faultTolerance?: () => ServerStatus['faultTolerance'];
   /** The status of each member in gossip, by name. */
   readonly gossip: () => ReadonlyMap<string, string>;

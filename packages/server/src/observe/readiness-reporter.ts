@@ -34,8 +34,8 @@ const pollIntervalMs = 1_000;
 const maxListedMembers = 10;
 
 /**
- * Logs why a node is not ready. If its settings cannot make it ready, it warns immediately. Otherwise, it reports what
- * the node has discovered, some time after startup or after the node was last ready.
+ * Logs why a node is not ready. It warns at startup if the settings give the node no way to find a cluster. Whenever
+ * the node has been unready for `firstWarningDelayMs`, it also logs what the node is waiting for.
  */
 export class ReadinessReporter {
   readonly #options: ReadinessReporterOptions;

@@ -18,7 +18,7 @@ const maxSlowRequests = 20;
 const retentionMs = 10 * 60_000;
 /** Maximum number of log lines about slow requests per second. The next line reports how many were suppressed. */
 const linesPerSecond = 10;
-/** Time that new nodes need after a cluster change to catch up and warm up. */
+/** How long `expectDelays` lasts: the time that new nodes need to catch up and warm up after a cluster change. */
 const settlingMs = 5_000;
 const maxShownKeyBytes = 64;
 

@@ -23,8 +23,8 @@ export function isReady(
   if (raft === undefined || isStopping || !raft.isReadable || raft.leader === undefined) return false;
   if (!wasReady && raft.appliedIndex < raft.commitIndex) return false;
   const { voters, learners, votersOutgoing } = raft.confState;
-  // A new node is not ready during a joint configuration. Until that ends, the backup, which breaks ties between two
-  // voters, cannot vote in place of this node.
+  // A new node is not ready during a joint configuration. With two voters, the backup acts as a tiebreaker, but it
+  // cannot vote in place of this node until the configuration change is complete.
   if (!wasReady && votersOutgoing.length > 0) return false;
   return voters.includes(raft.id) || (learners.includes(raft.id) && (wasReady || !isNeededAsVoter()));
 }

@@ -22,8 +22,8 @@ const files: Readonly<Record<string, readonly [file: string, type: string]>> = {
 export const pagePaths: ReadonlySet<string> = new Set(Object.keys(files));
 
 /**
- * Returns a web UI file with its headers, or undefined for an unknown path. It is not cached, because speed does not
- * matter here.
+ * Returns a web UI file with its headers, or undefined for an unknown path. The file is read on every call, because
+ * speed does not matter here.
  */
 export function readPageFile(
   path: string,
@@ -35,7 +35,8 @@ export function readPageFile(
   const text = readFileSync(new URL(`../../page/${file}`, import.meta.url), 'utf8');
   return {
     status: 200,
-    // The links are relative, so that an application can serve the page under its own path.
+    // The links are relative, so that an application can serve the page under its own path. Without the trailing slash,
+    // they would resolve against `/`, so make them absolute.
     content: path === '/-' ? text.replaceAll('="./', '="/-/') : text,
     headers: {
       'content-type': type,

@@ -25,9 +25,9 @@ const maxFrameBytes = 1_024;
  * An announcement tells the followers not to start an election while their leader is unresponsive.
  *
  * A node sends these announcements from inside a script, while its event loop is blocked. A TLS socket holds each write
- * until the event loop has confirmed the previous write, so they would arrive too late and the node would lose its
- * leadership. These connections therefore use plain TCP. An announcement contains only Raft IDs and a term. An HMAC
- * with the shared key also covers its sequence number, so it cannot be forged or replayed:
+ * until the event loop has confirmed the previous write, so over TLS the announcements would arrive too late and the
+ * node would lose its leadership. These connections therefore use plain TCP. An announcement contains only Raft IDs and
+ * a term. To prevent forgery and replay, each frame has an HMAC of the announcement and its sequence number:
  *
  *   frame   proof:32 bytes | Raft message
  */

@@ -27,9 +27,9 @@ export interface OpenDial extends DialResult {
 }
 
 /**
- * Initial and maximum delays of the exponential redial backoff. The maximum is below the shortest election timeout. A
- * leaderless node sends only when it starts an election, so this lets it dial every time, and reach a restarted
- * bootstrap node while it is still waiting to be contacted (`contactWaitMs`).
+ * Initial and maximum delays of the exponential redial backoff. A leaderless node dials only when it starts an
+ * election, so the maximum is below the shortest election timeout, which lets every election dial. The node thus
+ * reaches a restarted bootstrap node before that node stops waiting to be contacted (`contactWaitMs`).
  */
 const firstRetryMs = 50;
 const maxRetryMs = 400;

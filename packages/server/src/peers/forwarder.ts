@@ -20,7 +20,7 @@ import {
 
 /**
  * The kinds of all application frames on a peer connection. `request` and `response` carry forwarded writes.
- * Append only: these numbers are the protocol. Raft uses the kinds below 64, and 71 to 73 are retired.
+ * Never change these numbers, because they are sent on the wire. Raft uses those below 64, and 71 to 73 are retired.
  */
 export const ForwardFrame = {
   request: 64,
@@ -46,7 +46,7 @@ export const ForwardFrame = {
   timeResponse: 81,
   /** Carries the ordered stream of pub/sub messages: see `MessageStream`. */
   messages: 82,
-  /** See `ClusterHealth`. */
+  /** Carries health reports: see `ClusterHealth`. */
   health: 83,
   /** See `ObjectLookup`. */
   backupLookup: 84,
@@ -181,8 +181,8 @@ export class Forwarder {
   }
 
   /**
-   * Removes a batch, and returns its writes. The batch must not refer to them any more: V8 replaces the table of a
-   * `Map` after a few changes, and an old table keeps its entries in memory until the next full garbage collection.
+   * Removes a batch, and returns its writes. Also clears the batch's reference to them, because V8 replaces the table
+   * of a `Map` after a few changes, and an old table keeps its entries alive until the next full garbage collection.
    */
   #removeBatch(batchId: number, batch: Batch): readonly WaitingWrite[] {
     batch.cancelTimer();

@@ -11,11 +11,11 @@ import {
 const sessionTtlMs = 300_000;
 
 /**
- * The session in which a node sends its clients' writes to the leader. If the response to a write is lost, it can be
- * sent to the next leader and is applied once. Without a session, the client would get an unknown outcome.
+ * The session in which a node sends its clients' writes to the leader. If the response to a write is lost, the write
+ * can be sent to the next leader, and is still applied only once. Without a session, its outcome would be unknown.
  *
- * A session has room for 4,000 unanswered writes, so a busy node uses several. It reuses them, because abandoned
- * sessions would displace those of clients. The router's limit for pending writes bounds their number.
+ * A session has room for 4,000 unanswered writes, so a busy node uses several. The node reuses its sessions, because
+ * abandoned ones would displace client sessions. The router's limit on pending writes bounds the number of sessions.
  */
 export class NodeSession {
   #opening: Promise<void> | undefined;

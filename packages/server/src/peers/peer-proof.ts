@@ -28,7 +28,10 @@ export function newNonce(): Uint8Array {
   return randomBytes(nonceBytes);
 }
 
-/** HMAC-SHA256 over the direction, both nonces and `transcript`. Different for each connection. */
+/**
+ * Computes a proof of knowing `key`: an HMAC-SHA256 of the direction, both nonces and `transcript`. The nonces make it
+ * valid for only one connection.
+ */
 export function prove(
   key: Uint8Array,
   direction: Direction,

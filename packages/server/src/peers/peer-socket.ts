@@ -68,7 +68,7 @@ export interface PeerSecurity {
   readonly nameOf?: (id: number) => string | undefined;
 }
 
-/** The other side has rejected this node. */
+/** The error for a dial that the peer rejected. */
 export class PeerRefusal extends Error {
   readonly status: HelloStatus;
   /** The peer's gossip port and name, if it sent them. */
@@ -249,7 +249,7 @@ export async function acceptPeer(
   self: PeerIdentity,
   security: PeerSecurity = {},
 ): Promise<AcceptResult> {
-  // A peer may go away at any moment, even between its rejection and the end of this socket.
+  // A peer may disconnect at any time, even after it has been rejected, and an unhandled error would be fatal.
   socket.on('error', ignore);
   try {
     const helloBytes = await readHandshake(socket, peerPreface.length);

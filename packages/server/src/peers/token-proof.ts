@@ -7,7 +7,7 @@ import { type PeerKeys, proofBytes, prove, verifyProof } from './peer-proof.js';
  * The exchange in which two nodes prove that they share a token. It follows a hello response that has a nonce but no
  * proof. The dialer goes first, so that an unauthenticated caller learns nothing derived from a token.
  *
- *   dialer    length:u16 | proofs      one of 32 bytes for each of its keys, at most `maxPeerKeys`; none without tokens
+ *   dialer    length:u16 | proofs      32 bytes per key, for up to `maxPeerKeys` keys; empty without tokens
  *   acceptor  length:u16 | accepted:u8 | proof:bytes | refusal:text      `proof` is made with the common key, or empty
  */
 
@@ -18,7 +18,7 @@ export interface Exchange {
   readonly transcript: Uint8Array;
 }
 
-/** Reads the next part of the handshake. */
+/** Reads the next handshake message. */
 type Read = (socket: Socket) => Promise<Uint8Array>;
 
 /**

@@ -6,7 +6,7 @@ export interface UnprovenPeersOptions {
   readonly otherMembers: () => readonly number[] | undefined;
   /** Whether a node authenticated on its last connection. */
   readonly hasProved: (id: number) => boolean;
-  /** Whether this process bootstrapped the cluster, or another member already requires proofs. */
+  /** Whether proofs are already mandatory, because this process bootstrapped the cluster or a member requires them. */
   readonly isRequiredElsewhere: () => boolean;
   /** Called once, when authentication becomes mandatory. */
   readonly onRequired: () => void;

@@ -30,7 +30,7 @@ test('a port that other machines can reach needs its own secret', () => {
 });
 
 test('a key for the RPC of Serf has a minimum length, and needs an RPC address', () => {
-  assert.throws(() => check({ serfRpcAuth: key }), /--serf-rpc-auth needs --serf-rpc/);
+  assert.throws(() => check({ serfRpcAuth: key }), /--serf-rpc-auth requires --serf-rpc/);
   assert.throws(
     () => check({ serfRpc: '127.0.0.1:7373', serfRpcAuth: 'short' }),
     /must have at least 16 characters, got 5/,

@@ -16,7 +16,7 @@ export class ClientSecurity {
     const source = token === undefined ? authTokenFile : [token, ...otherTokens];
     if (metricsToken && source === undefined)
       throw new TypeError(
-        `${settingName('metrics-token')} needs ${settingAdvice('auth-token-file', (name) => name, 'a secret')}: ` +
+        `${settingName('metrics-token')} requires ${settingAdvice('auth-token-file', (name) => name, 'a secret')}: ` +
           'without it, every client has full access',
       );
     this.tokens = source === undefined ? undefined : new Tokens(source, metricsToken || undefined);
@@ -39,6 +39,8 @@ function tlsFiles(options: ResolvedOptions): TlsFiles | undefined {
   if (serverCert !== undefined && serverKey !== undefined)
     return { serverCert, serverKey, serverCa, peerCert, peerKey, peerCa };
   if (serverCa !== undefined || peerCert !== undefined || peerCa !== undefined)
-    throw new TypeError('TLS needs --server-tls-cert-file and --server-tls-key-file: peers and clients share one port');
+    throw new TypeError(
+      'TLS requires --server-tls-cert-file and --server-tls-key-file: peers and clients share one port',
+    );
   return undefined;
 }

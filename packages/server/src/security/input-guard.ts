@@ -3,12 +3,12 @@ import type { Socket } from 'node:net';
 import type { Clock, Logger } from '@dcache/base';
 import { RepeatFilter } from './repeat-filter.js';
 
-/** The kinds of external input. For each kind, the guard is called in one place. */
+/** The kinds of external input. The kind is logged as the `source` of a failure. */
 export type InputSource = 'client' | 'peer frame' | 'peer message' | 'gossip event' | 'watch' | 'timer';
 
 /**
  * Prevents exceptions in handlers of external input from crashing the process. The request fails, and at worst its
- * connection closes. Each cause is logged once a minute.
+ * connection closes. Each cause is logged at most once a minute.
  *
  * The node stops itself only for the reasons in `docs/troubleshooting.md`, which bypass this guard.
  */

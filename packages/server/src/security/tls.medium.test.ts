@@ -44,7 +44,7 @@ test('a certificate without the name of its own node is refused, and the error h
       name: 'TypeError',
       message: `--${flag} ${others.cert} is not valid for this node: it has the names node2, localhost, but with --peer-tls-ca-file, its common name or a DNS name must match --id node1`,
     });
-  assert.throws(() => make('node1', own), { message: /^--peer-tls-ca-file needs --peer-tls-cert-file and its key/ });
+  assert.throws(() => make('node1', own), { message: /^--peer-tls-ca-file requires --peer-tls-cert-file and its key/ });
 });
 
 test('if peers prove no names, a certificate can have any name', { skip }, () => {

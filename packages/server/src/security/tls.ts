@@ -192,7 +192,9 @@ function loadContexts(files: TlsFiles, name: string, nowMs: number): TlsContexts
 /** Throws if a certificate does not contain this node's name, because peers would always reject it. */
 function checkOwnName(flag: string, file: string | undefined, { cert }: SecureContextOptions, name: string): void {
   if (file === undefined)
-    throw new TypeError(`--peer-tls-ca-file needs --${flag} and its key, because peers require a certificate`);
+    throw new TypeError(
+      `--peer-tls-ca-file requires --${flag} and its key, because each node must present a certificate`,
+    );
   // The first certificate is the node's own. The others form the chain to the CA.
   const names = namesOf(parseCertificates(String(cert))[0]!.toLegacyObject());
   if (names.has(name)) return;

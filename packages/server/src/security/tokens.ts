@@ -63,7 +63,7 @@ export class Tokens {
   }
 
   /**
-   * Reloads the file, and closes calls and connections whose token no longer allows them. If the file is invalid,
+   * Reloads the file, and closes calls and connections that their tokens no longer permit. If the file is invalid,
    * throws like the constructor and keeps the old tokens.
    */
   reload(): void {

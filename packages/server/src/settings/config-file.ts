@@ -164,7 +164,7 @@ function toSettingValues(
     if (value === null && kind === 'list') continue;
     if (values.has(name)) throw new TypeError(`--conf ${path}: ${name} is set twice, with different spellings`);
     values.set(name, toRawValue(value, key, path));
-    // An adjacent invisible character becomes part of the value, so allow it only in free text such as a name. In
+    // An invisible character next to a value becomes part of it, so allow one only in free text such as a name. In
     // `data-dir`, it would put the log outside the intended volume.
     const isFreeText = kind === 'text' && !choices && name !== 'data-dir';
     if (!isFreeText && [value].flat().some(hasInvisibleEdge))
@@ -195,7 +195,7 @@ function hasPrefix(key: string): boolean {
 
 /**
  * Whether a dotenv file is shared with other programs. Such a file has unknown keys, and either uses the `DCACHE_`
- * prefix or has no dcache settings at all. Next to settings without the prefix, an unknown key counts as a typo.
+ * prefix or has no dcache settings at all. If its settings have no prefix, an unknown key counts as a typo.
  */
 function isSharedDotenv(keys: readonly string[]): boolean {
   return keys.some((key) => !settingOf(key)) && (keys.some(hasPrefix) || !keys.some(settingOf));

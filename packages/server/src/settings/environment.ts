@@ -29,8 +29,8 @@ function isNonSetting(variable: string): boolean {
 }
 
 /**
- * Whether Kubernetes or Docker has set this variable for a service named dcache. `DCACHE_PORT=9300` is not one of
- * these, but a mistake for `DCACHE_RPC_PORT`.
+ * Whether Kubernetes or Docker has set this variable for a service named dcache. `DCACHE_PORT=9300` does not count,
+ * because it is probably a user's mistake for `DCACHE_RPC_PORT`.
  */
 function isServiceLink(variable: string, value: string): boolean {
   // Names such as DCACHE_SERVICE_HOST and DCACHE_PORT_9200_TCP_ADDR are unambiguous.

@@ -31,8 +31,8 @@ export function interpolate(template: string, variables: Variables, needsBraces:
   let steps = 0;
 
   /**
-   * `parents` are the variables of the file whose values are being expanded. `isBareNameLiteral` is like `needsBraces`,
-   * but is also set within a single-quoted value.
+   * Expands `text` recursively. `parents` names the file variables that are currently being expanded, to detect cycles.
+   * `isBareNameLiteral` is like `needsBraces`, but is also set within a single-quoted value.
    */
   function expand(text: string, parents: readonly string[], isBareNameLiteral: boolean): string {
     // Matches `$$`, `$NAME`, `${NAME}`, or `${NAME` followed by an optional colon and an operator.

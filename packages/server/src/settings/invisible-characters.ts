@@ -15,8 +15,8 @@ export function invisibleCharacterIn(text: string): string | undefined {
 }
 
 /**
- * Whether a value starts or ends with an invisible character, or has absorbed a comment that follows one. Surrounding
- * whitespace does not count, because settings are trimmed.
+ * Whether a value starts or ends with an invisible character, or contains a comment that the parser missed because an
+ * unusual space precedes its `#`. Surrounding whitespace does not count, because settings are trimmed.
  */
 export function hasInvisibleEdge(value: unknown): boolean {
   return typeof value === 'string' && /^\p{Cf}|\p{Cf}$|(?! )\p{Z}#/u.test(value.trim());

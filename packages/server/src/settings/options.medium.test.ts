@@ -37,7 +37,7 @@ test('an option out of its range is an error that names it, its value and what i
     [{ rpcPort: -1 }, /--rpc-port/],
     [{ redisPort: 65_536 }, /--redis-port must be .* got 65536/],
     [{ redisClusterPort: 9_200 }, /--rpc-port and --redis-cluster-port are both 9200/],
-    [{ sentinelPort: 26_379, resp: true }, /--sentinel-port needs --redis-port/],
+    [{ sentinelPort: 26_379, resp: true }, /--sentinel-port requires --redis-port/],
     [{ rpcPort: 1.5 }, /--rpc-port/],
     [{ id: '' }, /--id must be .* got ""/],
     [{ id: 'a b' }, /--id/],
@@ -49,7 +49,7 @@ test('an option out of its range is an error that names it, its value and what i
     [{ maxBytes: 1_000 }, /--max-bytes/],
     [{ maxBytes: Number.NaN }, /--max-bytes/],
     [{ standalone: true, join: ['a:1'] }, /--standalone cannot be used with --join/],
-    [{ firstStartFile: 'first' }, /--first-start-file needs --bootstrap/],
+    [{ firstStartFile: 'first' }, /--first-start-file requires --bootstrap/],
     [{ lostMajority: 'stop' as 'wait' }, /--lost-majority must be one of renew, wait, got stop/],
     [{ fsync: 'no' as 'always' }, /--fsync must be one of always, everysec, got no/],
     [{ eviction: 'lru' as 'sieve' }, /--eviction must be one of sieve, s3fifo, fifo, volatile, none, got lru/],
@@ -139,7 +139,7 @@ test('--engine excludes the options that need data on this node', () => {
     [{ resp: true, defaultTtlMs: 1_000 }, /--default-ttl with --resp/],
     [{ engine: 'http://one' }, /--engine must be redis:/],
     [{ engine: 'redis://:50%@one:1' }, /write % as %25/],
-    [{ engine: undefined, engineReplicas: 1 }, /--engine-replicas needs --engine/],
+    [{ engine: undefined, engineReplicas: 1 }, /--engine-replicas requires --engine/],
   ] as const)
     assert.throws(() => resolveOptions({ ...http, ...more } as never), { name: 'TypeError', message });
 });

@@ -30,9 +30,9 @@ export interface ResolvedOptions extends Omit<FilledOptions, 'addr' | 'join'> {
   readonly otherTokens?: readonly string[];
   /** Additional Serf keys to accept while `encrypt` is being rotated. */
   readonly otherKeys?: readonly string[];
-  /** Whether log syncing is disabled, because `dataDir` will never be reopened after the machine stops. */
+  /** Whether `dataDir` is used only until the machine stops. If so, the log need not be synced to disk. */
   readonly isForOneBoot?: boolean;
-  /** The limits that were set explicitly. They are needed to warn if an existing cluster has different limits. */
+  /** The values that the user set explicitly. They are needed to warn if an existing cluster has different ones. */
   readonly asked: { readonly [Bound in 'maxBytes' | 'eviction']: ServerOptions[Bound] | undefined } & Pick<
     ServerOptions,
     'slowRequestMs'
@@ -55,7 +55,7 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
   const serfAddress = requireAddress('addr', filledOptions.addr);
   const serfRpc = options.serfRpc === undefined ? undefined : requireAddress('serf-rpc', options.serfRpc);
   if (options.sentinelPort !== undefined && options.redisPort === undefined)
-    throw new TypeError('--sentinel-port needs --redis-port: the port to which the Sentinel sends its clients');
+    throw new TypeError('--sentinel-port requires --redis-port, because Sentinel directs its clients to that port');
   checkPorts(ownPorts({ ...filledOptions, serfAddress, serfRpc }));
   if (options.serfRpcAuth) checkRpcKey(options.serfRpcAuth, serfRpc);
   checkEngine(options);
@@ -64,7 +64,7 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
       `--standalone cannot be used with ${settingName('join')}: a standalone node never joins other nodes`,
     );
   if (options.firstStartFile && !options.bootstrap)
-    throw new TypeError('--first-start-file needs --bootstrap: only the bootstrap node uses it');
+    throw new TypeError('--first-start-file requires --bootstrap, because only the bootstrap node uses the file');
   checkBackup(filledOptions);
   checkBootstrapExpect(filledOptions);
   checkIoThreads(filledOptions.ioThreads);
@@ -109,8 +109,7 @@ function withDefaults(options: ServerOptions): FilledOptions {
 function checkBackup({ backup, backupRequired, backupMaxAgeMs }: FilledOptions): void {
   if ((backupRequired || backupMaxAgeMs > 0) && !backup)
     throw new TypeError(
-      `${settingName(backupRequired ? 'backup-required' : 'backup-max-age')} needs ` +
-        `${settingName('backup')}: the backup location`,
+      `${settingName(backupRequired ? 'backup-required' : 'backup-max-age')} requires ${settingName('backup')}`,
     );
   if (backupMaxAgeMs > 0 && backupMaxAgeMs < minBackupMaxAgeMs)
     throw new TypeError(
@@ -128,7 +127,7 @@ function checkBootstrapExpect({ bootstrapExpect, bootstrap, standalone, join }: 
     );
   if (join.length === 0)
     throw new TypeError(
-      `${settingName('bootstrap-expect')} needs ${settingName('join')}: the addresses at which the nodes discover each other`,
+      `${settingName('bootstrap-expect')} requires ${settingName('join')}, so that the nodes can discover each other`,
     );
 }
 
@@ -186,7 +185,7 @@ function checkPorts(ports: readonly OwnPort[]): void {
 }
 
 function checkRpcKey(key: string, serfRpc: Address | undefined): void {
-  if (!serfRpc) throw new TypeError('--serf-rpc-auth needs --serf-rpc');
+  if (!serfRpc) throw new TypeError('--serf-rpc-auth requires --serf-rpc');
   if (key.length < 16) throw new TypeError(`--serf-rpc-auth must have at least 16 characters, got ${key.length}`);
 }
 
@@ -195,9 +194,9 @@ function checkEngine(options: ServerOptions): void {
   const { engine, engineReplicas, engineTlsCaFile, engineTlsCertFile, engineTlsKeyFile } = options;
   const hasTlsFile = Boolean(engineTlsCaFile || engineTlsCertFile || engineTlsKeyFile);
   if (!engine) {
-    if (engineReplicas) throw new TypeError('--engine-replicas needs --engine');
+    if (engineReplicas) throw new TypeError('--engine-replicas requires --engine');
     if (hasTlsFile)
-      throw new TypeError('--engine-tls-ca-file, --engine-tls-cert-file and --engine-tls-key-file need --engine');
+      throw new TypeError('--engine-tls-ca-file, --engine-tls-cert-file and --engine-tls-key-file require --engine');
     return;
   }
   const { isTls } = parseEngine(engine);
@@ -261,7 +260,7 @@ function checkIoThreads(count: number): void {
   const hasReusePort = major > 23 || (major === 23 && minor >= 1) || (major === 22 && minor >= 12);
   if (count > 0 && !hasReusePort)
     throw new TypeError(
-      `--io-threads needs Node.js 22.12, 23.1 or later, but this is ${process.versions.node}; start the server with Node.js 24, or without this flag`,
+      `--io-threads requires Node.js 22.12, 23.1 or later, but this is ${process.versions.node}; start the server with Node.js 24, or without this flag`,
     );
 }
 

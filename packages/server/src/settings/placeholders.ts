@@ -7,8 +7,8 @@ import { interpolate, interpolateLegacy, type Variables } from './interpolation.
 import { readNameFile } from './stored-name.js';
 
 /**
- * These settings accept any text of at least `minPasswordLength`, so a literal placeholder may be in use as their
- * value.
+ * The variables that hold passwords. Any text of at least `minPasswordLength` characters is valid for them, so an
+ * existing deployment may be using an unexpanded placeholder as its password.
  */
 const passwordVariables = ['DCACHE_SECRET', 'DCACHE_METRICS_TOKEN', 'DCACHE_SERF_RPC_AUTH'];
 const minPasswordLength = 16;
@@ -28,7 +28,7 @@ interface Deployment {
   readonly dependsOnPeers?: boolean;
 }
 
-/** The context for expanding one setting. `warn` and `createError` prefix their text with its name and source. */
+/** The context for expanding one setting. `warn` and `createError` prepend the setting's name and source. */
 interface Expansion {
   readonly value: EffectiveSetting;
   /** The name of the setting's environment variable. */
@@ -116,7 +116,7 @@ function expandText(rawValue: string, expansion: Expansion): string {
     isLocation ? exists(candidate) : variable === 'DCACHE_ID' && candidate === deployment.nodeName,
   );
   if (valueInUse !== undefined && (valueInUse !== result || fault)) {
-    const reason = isLocation ? 'this path exists' : 'the data directory has this name';
+    const reason = isLocation ? 'this path exists' : 'the data directory belongs to a node with this name';
     const remedy = isLocation ? `move it to ${result}` : 'remove the setting';
     warn(`keeps the value ${valueInUse}, because ${reason}; ${fault || remedy}`);
     return valueInUse;

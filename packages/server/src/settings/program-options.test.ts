@@ -19,7 +19,7 @@ test('a program can write numbers and lists as in the configuration', () => {
 
 test('the errors of a program name options, and leave paths and unknown flags as they are', () => {
   assert.throws(() => new Server({ resp: true, maxBytes: 'much' }), { message: /^maxBytes must be .* got "much"/ });
-  assert.throws(() => new Server({ resp: true, bootstrapExpect: 3 }), { message: /^bootstrapExpect needs join/ });
+  assert.throws(() => new Server({ resp: true, bootstrapExpect: 3 }), { message: /^bootstrapExpect requires join/ });
   assert.equal(inOptionNames('--in-memory=false, /a--id/--id, --other'), 'inMemory: false, /a--id/--id, --other');
 });
 

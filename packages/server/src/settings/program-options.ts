@@ -68,8 +68,8 @@ export function ignoredDataDirWarning({ dataDir, inMemory }: ServerOptions): str
  * and cannot call `useSettingNames`.
  */
 export function inOptionNames(message: string): string {
-  // Matches `--flag` outside a word or path, and any `=` before a boolean: `--in-memory=false` becomes `inMemory:
-  // false`.
+  // Matches `--flag` outside a word or path, and any `=` before a boolean. For example, `--in-memory=false` becomes
+  // `inMemory: false`.
   return message.replace(/(?<![\w/-])--([a-z][a-z-]*)(=(?=true|false))?/g, (flag, name: string, equals?: string) => {
     const setting = settingNamed(name);
     if (!setting) return flag;

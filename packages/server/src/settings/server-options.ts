@@ -84,8 +84,8 @@ export interface ServerOptions {
    */
   readonly stopWaitMs?: number;
   /**
-   * Applies `maxBytes` to a running cluster. A lower limit applies immediately, and a higher limit once all nodes have
-   * it. Default false.
+   * Applies `maxBytes` to a running cluster. A lower limit applies immediately. A higher limit applies once all nodes
+   * have both that limit and this option. Default false.
    */
   readonly applyMaxBytes?: boolean;
   /** Maximum number of open connections. 5% are reserved for other nodes and health probes. Default 10,000. */

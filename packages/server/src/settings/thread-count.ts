@@ -2,8 +2,8 @@ import type { Logger } from '@dcache/base';
 import type { ResolvedOptions } from './options.js';
 
 /**
- * A write in an I/O thread also wakes the main thread. With fewer cores than this, that costs more than the thread
- * saves (docs/design/protocols.md#io-threads).
+ * The minimum core count for I/O threads. A write in an I/O thread also wakes the main thread, and with fewer cores
+ * that costs more than the I/O thread saves (docs/design/protocols.md#io-threads).
  */
 const minCores = 4;
 
@@ -17,7 +17,7 @@ export function threadCount(
   if (ioThreadsMode === 'auto' && usefulThreads < threads) {
     logger.warn(
       { threads, cores },
-      `starting ${usefulThreads} of ${threads} I/O threads, because more would make a node with ${cores} cores slower; use --io-threads-mode always to start all of them`,
+      `starting ${usefulThreads} of ${threads} I/O threads, because more would make a ${cores}-core node slower; use --io-threads-mode always to start all of them`,
     );
     return usefulThreads;
   }

@@ -75,8 +75,8 @@ export class MovingClock implements Clock {
   }
 
   /**
-   * Runs a timer. A periodic timer then skips to its last run before `endMs`. Otherwise, advancing by an hour would
-   * run a 100 ms timer 36,000 times.
+   * Runs a timer. A periodic timer then skips ahead to its last due time before `endMs`. Otherwise, advancing by an
+   * hour would run a 100 ms timer 36,000 times.
    */
   #fire(timer: Timer, endMs: number): void {
     const { everyMs } = timer;

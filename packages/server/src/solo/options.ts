@@ -9,8 +9,8 @@ export interface RedisOptions {
    */
   readonly password?: string;
   /**
-   * Memory limit in bytes, above which entries are evicted. By default, the limit is 1 GiB and nothing is evicted, as
-   * job queues require.
+   * Memory limit in bytes, above which entries are evicted. By default, nothing is evicted, as job queues require, and
+   * writes fail above 1 GiB.
    */
   readonly maxBytes?: number;
   /** Number of nodes. They share the same data, and each has its own port. Default 1. */

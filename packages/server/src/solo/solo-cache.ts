@@ -56,7 +56,8 @@ export class SoloCache implements RespCache, RequestTarget {
   }
 
   /**
-   * Replaces the state machine, whose time cannot go back. Revisions keep increasing, so that `WATCH` sees the change.
+   * Deletes all data. This creates a new state machine, because the clock may have been rewound and a state machine's
+   * time cannot go back. Revisions keep increasing, so that `WATCH` sees the change.
    */
   reset(): void {
     this.#apply({ type: CommandType.clear });
@@ -116,7 +117,7 @@ export class SoloCache implements RespCache, RequestTarget {
     }
   }
 
-  /** Runs `compute` against the current data, and applies the write that it returns. A string means no write. */
+  /** Runs `compute` against the current data, and applies the write that it returns. A string result writes nothing. */
   transact(compute: Transact): Promise<Reply | undefined> {
     return new Promise((resolve, reject) => {
       const run = async (): Promise<Reply | undefined> => {

@@ -75,8 +75,8 @@ export class WatchService {
 
   /**
    * Opens a watch at a position, by default the current one. Rejects with `bad-argument` for a position from another
-   * cluster, or one that this cluster has not reached. The caller must close the watch. `client` identifies the
-   * client's connection, if it can have several watches.
+   * cluster, or one that this cluster has not reached. The caller must close the watch. If a connection can have
+   * several watches, pass it as `client`, so that its watches count toward the same memory share.
    */
   async open(filter: WatchFilter, from: string | undefined, client: object = {}): Promise<OpenWatch> {
     const { watches, cluster, waitUntilCaughtUp, appliedIndex } = this.#replica;
