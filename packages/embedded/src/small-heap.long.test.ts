@@ -9,7 +9,7 @@ test('requests that would exhaust a small heap fail, and the application keeps r
     await one.call('MSET', ...pairs.flat());
   }
 
-  await assert.rejects(one.call('KEYS', '*'), /enough memory for KEYS to return at most 163840 keys|needs more memory/);
+  await assert.rejects(one.call('KEYS', '*'), /KEYS matched more than 163840 keys|needs more memory/);
   const replies = await Promise.allSettled(Array.from({ length: 8 }, () => one.call('KEYS', 'a*')));
   for (const reply of replies)
     if (reply.status === 'rejected') assert.match(reply.reason.message, /needs more memory than the node has/);

@@ -8,7 +8,8 @@ import { keywordOf } from '../syntax/arguments.js';
 import { type Caller, roleOf } from './replication.js';
 
 const lastSlot = slotCount - 1;
-const automaticMembershipMessage = 'ERR cluster membership is managed automatically; see dcache-client --help';
+const automaticMembershipMessage =
+  'ERR this subcommand is not supported, because cluster membership is managed automatically; see dcache-client --help';
 
 /** Implements CLUSTER. One shard owns all slots, and only a draining node redirects clients. */
 function runCluster(args: Arguments, caller: Caller): RespReply {
@@ -52,7 +53,10 @@ function runCluster(args: Arguments, caller: Caller): RespReply {
   }
 }
 
-/** Adds CLUSTER FAILOVER TAKEOVER, the only supported failover. It is a last resort, and unavailable to scripts. */
+/**
+ * Like `runCluster`, but also handles CLUSTER FAILOVER TAKEOVER, which lets the remaining nodes continue after a
+ * majority is permanently lost. No other form of FAILOVER is supported, and scripts cannot request a takeover.
+ */
 function runClusterOrFailover(args: Arguments, caller: Caller): RespReply | Promise<RespReply> {
   const { forceQuorum } = caller.server;
   const isTakeover = isFailover(args) && keywordOf(args[2]) === 'TAKEOVER' && args.length === 3;

@@ -172,8 +172,8 @@ function definePublish(name: string, kind: 'channel' | 'shard'): Definition {
 }
 
 /**
- * Handles another node's PUBSUB query. The `allNodes` prefix is echoed, to distinguish the reply from the empty reply
- * of a node that does not serve Redis.
+ * Handles a PUBSUB query from this node or another node. If the query starts with `allNodes`, the reply does too, to
+ * distinguish the reply from the empty reply of a node that does not serve Redis.
  */
 export function handlePubsubQuery(server: SubscriptionSource, parts: Arguments): Arguments {
   const isClusterWide = parts[0] !== undefined && equalBytes(parts[0], allNodes);

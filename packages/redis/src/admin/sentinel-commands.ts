@@ -7,7 +7,10 @@ import { keywordOf, textOf } from '../syntax/arguments.js';
 import { RefusedCallError } from '../syntax/errors.js';
 import { type Caller, roleOf, roleReply } from './replication.js';
 
-/** Whether clients should ask another Sentinel, because this node could only report itself as the master. */
+/**
+ * Whether this node is isolated, stuck or still loading. Such a node cannot reliably name the master, so clients should
+ * ask another Sentinel.
+ */
 function isDown(server: RespServer): boolean {
   const isLoading = !server.checkReadiness();
   return server.isolation.isIsolatedOrStuck || isLoading;

@@ -41,8 +41,8 @@ function slowLog(args: Arguments, { server }: Pick<RespClient, 'server'>): RespR
 }
 
 /**
- * Implements WAIT without waiting. It reports the replicas in a majority, because every acknowledged write is already
- * on one, and nothing is known about the other nodes.
+ * Implements WAIT without waiting. Every acknowledged write is already on a majority of the nodes, so this reports the
+ * number of replicas in a majority. Whether the other nodes have the write is unknown.
  */
 function countReplicas([, requestedCount, timeout]: Arguments, client: Pick<RespClient, 'server'>): RespReply {
   if (requireInteger(timeout) < 0n) throw new RespError('ERR timeout is negative');
@@ -54,7 +54,10 @@ function countReplicas([, requestedCount, timeout]: Arguments, client: Pick<Resp
   return Math.floor(voterCount / 2);
 }
 
-/** Implements WAITAOF. Only a single node with `everysec` has to wait, and it starts a sync immediately. */
+/**
+ * Implements WAITAOF. Waiting is needed only in a single-node cluster with the `everysec` sync policy. In that case,
+ * this starts a disk sync immediately.
+ */
 function waitForDisks(args: Arguments, client: RespClient): RespReply | Promise<RespReply> {
   const [, localCount, , timeout] = args;
   const currentCounts = countDisks(args, client);
@@ -70,8 +73,8 @@ function waitForDisks(args: Arguments, client: RespClient): RespReply | Promise<
 }
 
 /**
- * Returns WAITAOF's local and replica counts without waiting. With `always`, every acknowledged write is already on a
- * majority of disks, one of which is reported as local.
+ * Returns WAITAOF's local and replica counts without waiting. With the `always` sync policy, every acknowledged write
+ * is already on a majority of disks, one of which is reported as local.
  */
 function countDisks([name, local, replicas, timeout]: Arguments, client: Pick<RespClient, 'server'>): RespReply {
   if (requireInteger(local) !== 0n && requireInteger(local) !== 1n)

@@ -51,7 +51,10 @@ export class ClientState {
    * next write waits until they have received it.
    */
   hasPublished = false;
-  /** Whether subscriptions have changed since the last replies. If so, the next replies wait until other nodes know. */
+  /**
+   * Whether subscriptions have changed since the last replies. If so, the next replies are held until the other nodes
+   * have been told of the change.
+   */
   hasChangedSubscriptions = false;
   /** Set by `CLIENT NO-TOUCH`, which excludes the client's reads from eviction order and metrics. */
   isNoTouch = false;

@@ -42,7 +42,8 @@ type Declared<Command extends CommandSpec> = Omit<Command, DerivedField> &
 /**
  * A command definition, as written in the command files. The handler's name (`read`, `change`, `session`, or
  * `toCommand` for a write) determines the kind. Other fields are derived from the kind and the syntax. Flags default to
- * `readonly` for reads and `write` for writes and changes. A write's default reply is its change count.
+ * `readonly` for reads and `write` for writes and changes. By default, a write replies with the count in the log's
+ * reply, such as the number of items added.
  */
 export type Definition =
   | (Declared<ReadCommand> & ReadHandlers & { readonly permission?: PermissionResolver })

@@ -43,7 +43,10 @@ export class ApplicationRead {
     this.#nameBytes = Buffer.from(command.name);
   }
 
-  /** Converts `rawArgs`, starting at index `from`, to arguments. Returns undefined if the node must run the command. */
+  /**
+   * Builds the command's arguments from the application's values in `rawArgs`, starting at index `from`. Returns
+   * undefined if the node must run the command.
+   */
   argumentsOf(rawArgs: readonly unknown[], from: number, database: number): Arguments | undefined {
     if (rawArgs.length > maxInlineArguments) return undefined;
     const args = [this.#nameBytes];

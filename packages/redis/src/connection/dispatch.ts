@@ -14,7 +14,10 @@ import { hasVisibleEffects } from './run-rules.js';
 import { addToTransaction, failTransaction } from './transaction-queue.js';
 import { canQueueExec, transactionStep } from './transactions.js';
 
-/** Whether a command may be admitted while earlier ones are pending. Admitting it must have no side effects. */
+/**
+ * Whether a command may be admitted while earlier ones are pending. That is allowed only if admitting the command has
+ * no side effects, which could overtake the earlier commands.
+ */
 export function mayFollow(command: RespCommand | undefined, client: RespClient): boolean {
   const { transaction, server } = client;
   // Monitors see commands at admission, and injected faults target one command, so both need serial execution.

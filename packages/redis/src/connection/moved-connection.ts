@@ -22,7 +22,10 @@ const alwaysChanged = { type: ConditionType.revision, revision: Number.MAX_SAFE_
 
 const restorers = new WeakMap<Socket, (client: RespClient) => PendingInput>();
 
-/** Ends a blocking command, which cannot move. Disconnects so that the client retries, unless that loses a WATCH. */
+/**
+ * Ends a blocking command, which cannot move to the next node. The client is disconnected, so that it retries the
+ * command. A client that watches keys gets an error instead, because reconnecting would lose its WATCH.
+ */
 export function endWaitForMove({ waiting, watched }: RespClient): void {
   if (watched.size === 0) waiting?.leave('closing');
   else

@@ -17,6 +17,8 @@ export class TransactionGuard {
 
   /** Recomputes `isInTransaction`. Call before admitting commands and after sending replies. */
   update({ watched, transaction }: RespClient, replies: ReplyQueue): void {
+    // Until all replies are sent, the client has not seen the result of its MULTI or EXEC. Keep the previous state
+    // until then, unless keys are being watched.
     const isAnswered = replies.length === 0 && replies.withheldCount === 0;
     this.isInTransaction = watched.size > 0 || (isAnswered ? transaction !== undefined : this.isInTransaction);
   }

@@ -8,7 +8,10 @@ import { canAlwaysEvict, maxBatchReadBytes, writeCount } from './write-batch.js'
 
 /** The maximum total argument size of the steps in one batch or task. */
 export const maxGroupBytes = 262_144;
-/** Limits a batch's reply. Sessions store at most 64 KiB for retries, so a leader failure could lose a larger reply. */
+/**
+ * The size limit for a batch's reply. The replicated state keeps at most 64 KiB of a reply for a retried write, so a
+ * larger reply could be lost if the leader fails.
+ */
 const maxStoredReplyBytes = 49_152;
 /** The size of a write's result, excluding any returned value. */
 const resultOverheadBytes = 32;

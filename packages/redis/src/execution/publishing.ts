@@ -2,7 +2,7 @@ import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 
 /**
  * Marks a transaction's PUBLISH to run on the leader, by appending an empty argument. This orders the message together
- * with its transaction. A single node instead publishes locally after the transaction.
+ * with its transaction. A single-node cluster does not use the mark, and publishes locally after the transaction.
  */
 export const markForLeader = (args: Arguments): Arguments => [...args, new Uint8Array()];
 

@@ -7,18 +7,27 @@ import { writeAlone } from './write-batch.js';
 
 /** Runs a step that cannot be grouped with others. Returns a promise if it has to wait. */
 export function runAlone(step: Step): Promise<void> | undefined {
-  const { command, args, members } = step;
   try {
-    const waitPlan = step.run || !('toPlan' in command) ? undefined : command.toPlan?.(args);
-    let reply: RespReply | Promise<RespReply>;
-    if (step.run) reply = step.run();
-    else if (step.division) reply = runInSlices(step, step.division);
-    else if (waitPlan) reply = runBlocking(step, waitPlan);
-    else reply = command.kind === 'write' && !members ? writeAlone(step) : readAlone(step);
+    const reply = startStep(step);
     if (reply instanceof Promise) return endWith(step, reply);
     step.end(reply);
   } catch (error) {
     step.fail(error);
   }
   return undefined;
+}
+
+/** Chooses how to run a step, and starts it. Returns its reply, or a promise of the reply. */
+function startStep(step: Step): RespReply | Promise<RespReply> {
+  // Some steps have their own `run` function, such as those that run on an external engine.
+  if (step.run) return step.run();
+  const { command, args, division, members } = step;
+  const waitPlan = 'toPlan' in command ? command.toPlan?.(args) : undefined;
+  // A command with a very long argument list is split into smaller commands.
+  if (division) return runInSlices(step, division);
+  if (waitPlan) return runBlocking(step, waitPlan);
+  // A transaction gets here only if it is read-only. One that writes runs as a write batch, or as a task on the leader.
+  const isTransaction = members !== undefined;
+  if (isTransaction) return readAlone(step);
+  return command.kind === 'write' ? writeAlone(step) : readAlone(step);
 }

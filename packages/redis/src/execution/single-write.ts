@@ -1,7 +1,10 @@
 import { type Command, CommandType, type Limits } from '@dcache/protocol/commands';
 import type { Arguments, RespCommand } from '../command/command.js';
 
-/** Converts a Redis command to one log command, if that works no matter what the key holds. Throws a `RespError`. */
+/**
+ * Converts a Redis command to one log command. Returns undefined if there is nothing to write, or if the command may
+ * need more than that one write, depending on its arguments or the key's type. Throws a `RespError`.
+ */
 export function singleWrite(
   command: RespCommand,
   args: Arguments,

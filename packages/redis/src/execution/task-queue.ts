@@ -53,7 +53,7 @@ export class TaskQueue {
   readonly #server: () => RespServer;
   readonly #parked: ParkedTasks;
   #tasks: QueuedTask[] = [];
-  /** True between calling `transact` and its request for the batch. */
+  /** True from the call to `cache.transact` until the cache calls back to compute the batch. */
   #isBatchRequested = false;
   /** The number of steps to retry individually, because the cache rejected their batch. */
   #individualRetries = 0;

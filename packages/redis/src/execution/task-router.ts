@@ -10,8 +10,9 @@ import { notRun, TaskQueue } from './task-queue.js';
 import { requireCommand } from './task-step.js';
 
 /**
- * A blocking command that comes back unserved after this long is assumed to have been parked, and its timeout for
- * finding a leader restarts. Otherwise an hour-old BLPOP would fail as soon as an election began.
+ * If a blocking command comes back without a result after this long, it is assumed to have been parked: it was waiting
+ * for items on the leader. Its timeout for finding a leader then restarts. Otherwise an hour-old BLPOP would fail as
+ * soon as an election began.
  */
 const parkedThresholdMs = 1_000;
 
@@ -67,7 +68,7 @@ export class TaskRouter {
         leaderWaitStartedAtMs += clock.monotonicMs() - admissionStartedAtMs;
       }
       const attemptStartedAtMs = clock.monotonicMs();
-      // Only a blocking command that is still waiting can be parked, which means that it waits for items on the leader.
+      // Only a blocking command whose wait has not ended can be parked.
       const mayPark = task.stop?.isStopped === false;
       const leader = this.#cluster?.link.leader ?? 'self';
       let result: JobResult | DcacheError = notRun;

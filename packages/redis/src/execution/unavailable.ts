@@ -6,11 +6,14 @@ import { isUnavailable } from '../syntax/errors.js';
 import { isMarkedForLeader } from './publishing.js';
 import type { Step } from './step.js';
 
-/** The error for commands after a failed one. A write would overtake it, and a read would wait for a leader again. */
+/**
+ * The error for the commands that follow a failed command in a pipeline. They are not run, because a write would
+ * overtake the failed command, and a read would wait for a leader again.
+ */
 export const pipelineFailedError = (): DcacheError =>
   new DcacheError(
     'no-leader',
-    'the cluster was not available for an earlier command of this pipeline, so this one was not run; send both again',
+    'this command was not run because the cluster was unavailable for an earlier command in the pipeline; send both again',
   );
 
 /** Whether a step can change entries, or publishes through the leader. */

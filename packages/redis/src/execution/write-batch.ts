@@ -41,7 +41,7 @@ const missedReadError = (): DcacheError =>
     'this node could not run this read in order with the writes of its pipeline; send the read again',
   );
 
-/** Returns how many transaction writes a command expands to. */
+/** Returns how many writes a log command contributes when it is flattened into a transaction. */
 export function writeCount(write: Command): number {
   if (write.type === CommandType.transaction) return write.writes.length;
   return write.type === CommandType.setMany ? write.sets.length : 1;

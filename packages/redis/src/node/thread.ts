@@ -20,7 +20,10 @@ export interface IoThread {
     readStore<Result>(view: FindView, read: (find: Find) => Result): { readonly result: Result } | undefined;
     write(command: Command): Promise<Reply>;
   };
-  /** The current log time. `holdsCommands` is set while the main thread must run all commands, as for MONITOR. */
+  /**
+   * `nowMs` is the current time according to the replicated log. `holdsCommands` is set while the main thread must run
+   * all commands, as for MONITOR.
+   */
   readonly state: { readonly nowMs: number; readonly holdsCommands: boolean };
   readonly limits: Limits;
   readonly resources: Resources;
@@ -30,7 +33,7 @@ export interface IoThread {
   relay(socket: Socket, events: RelayEvents): MainConnection;
 }
 
-/** The state of an idle RESP connection, if an I/O thread can run simple commands for it. */
+/** The client state that an I/O thread needs in order to run simple commands for an idle RESP connection. */
 export interface PlainState {
   readonly version: RespVersion;
   readonly canWrite: boolean;

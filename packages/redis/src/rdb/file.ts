@@ -32,7 +32,7 @@ export interface FileContent {
   /** The source code of each function library. */
   readonly libraries: readonly Uint8Array[];
   readonly entries: Iterable<FrozenEntry> & { readonly hasExpiringFields?: boolean };
-  /** Log time. */
+  /** The current time according to the replicated log. Entries that have expired by then are omitted. */
   readonly nowMs: number;
   /** Whether to encode streams for Redis 8.8 and Valkey 9.1. By default, they are encoded for Redis 7. */
   readonly hasShortBacklen?: boolean;

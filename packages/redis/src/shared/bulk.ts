@@ -28,7 +28,7 @@ export function beginsWith(
 
 /**
  * Returns the data offset of the bulk string whose length starts at `from`. Returns -1 if the length has more than
- * `maxDigits` digits or a leading zero, leaving it to the general path.
+ * `maxDigits` digits or a leading zero, so that the request parser handles the command instead.
  */
 export function bulkStart(bytes: Uint8Array, from: number, maxDigits: number): number {
   if (!(bytes[from]! >= digitOne && bytes[from]! <= digitNine)) return -1;

@@ -40,7 +40,8 @@ function awaitsMessages({ subscriptions: { channel, pattern, shard } }: Subscrib
 }
 
 function awaitsNotifications({ subscriptions: { channel, pattern } }: Subscriber): boolean {
-  // A pattern may match a notification channel if its text before the first special character fits the prefix.
+  // A pattern may match a notification channel if its literal start, truncated to the length of `keyspacePrefix`, is a
+  // prefix of `keyspacePrefix`.
   const literalStart = (glob: string): string => glob.slice(0, keyspacePrefix.length).replace(/[*?[\\].*/s, '');
   return (
     [...channel].some((name) => name.startsWith(keyspacePrefix)) ||

@@ -116,7 +116,7 @@ export class Publisher {
       if (bytes > 0 && this.#queuedBytes > maxQueuedBacklogs * this.#context.stream!.backlogBytes)
         throw new DcacheError(
           'busy',
-          `${this.#queuedBytes} bytes of messages are waiting for the leader; try again in a moment`,
+          `cannot publish because ${this.#queuedBytes} bytes of messages are waiting for the leader; try again in a moment`,
         );
       this.#queue.push({ messages, bytes, lastHold, resolve, reject });
       this.#queuedBytes += bytes;
@@ -147,9 +147,9 @@ export class Publisher {
   }
 
   /**
-   * Keeps a write from overtaking messages whose publisher did not wait, such as a script's. Returns a promise to await
-   * before the write, which never rejects, or undefined if those messages already have their place in the order. On a
-   * new leader they do not, until its stream opens.
+   * Keeps a write from overtaking messages whose publisher did not wait, such as a script's. Returns undefined if those
+   * messages already have their place in the message order. Otherwise, such as on a new leader whose stream is not open
+   * yet, returns a promise to await before the write. The promise never rejects.
    */
   confirm(): Promise<unknown> | undefined {
     const { relay, stream } = this.#context;
@@ -161,7 +161,7 @@ export class Publisher {
   publishAsEffect(message: Message): void {
     if (!this.usesStream) this.publishDirectly(message);
     else if (this.#committedMessages) this.#committedMessages.push(message);
-    // Encoding and decoding copies the message, because the caller does not keep its buffers unchanged.
+    // Copy the message by encoding and decoding it, because the caller may reuse its buffers.
     else this.publish(decodeBatch(encodeBatch([message]))).catch(this.#context.onGap);
   }
 

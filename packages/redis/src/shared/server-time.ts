@@ -24,7 +24,8 @@ export class ServerTime {
   nextUs(logMs: number): number {
     const wallMs = this.#exactWallMs();
     const nowUs = Math.floor(1_000 * (Math.abs(wallMs - logMs) < toleranceMs ? wallMs : logMs));
-    this.#lastUs = nowUs > this.#lastUs || nowUs < this.#lastUs - clockResetThresholdUs ? nowUs : this.#lastUs + 1;
+    const wasClockReset = nowUs < this.#lastUs - clockResetThresholdUs;
+    this.#lastUs = nowUs > this.#lastUs || wasClockReset ? nowUs : this.#lastUs + 1;
     return this.#lastUs;
   }
 

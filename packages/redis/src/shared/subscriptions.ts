@@ -200,7 +200,9 @@ export class Subscriptions {
   #disconnect(client: Subscriber): void {
     this.deleteAll(client);
     client.push(
-      new RespError('ERR matching your patterns would block the node; subscribe to fewer or simpler patterns'),
+      new RespError(
+        'ERR matching your patterns would block the node, so the connection is being closed; subscribe to fewer or simpler patterns',
+      ),
     );
     client.end();
   }

@@ -57,7 +57,10 @@ export interface ClientTracking extends TrackingOptions {
   heldInvalidations: Invalidation[];
   /** For NOLOOP: the revisions of the client's own writes, which must not cause invalidations. */
   readonly ownRevisions: QueueSet<number>;
-  /** Changed keys by their prefix. Each prefix gets a message at the end of this turn, as in Redis. */
+  /**
+   * For BCAST: the changed keys, by their matching prefix. Each prefix gets a message at the end of this turn, as in
+   * Redis.
+   */
   readonly batches: Map<string, TextSet>;
 }
 
@@ -153,8 +156,8 @@ export class Tracking {
   }
 
   /**
-   * Returns a function that records the keys that the client's next command reads. Call it at the moment of the read.
-   * Undefined if they are not tracked.
+   * Returns a function that records the keys that the client's next command reads. Call the returned function at the
+   * moment of the read. Returns undefined if that command's reads are not tracked.
    */
   createKeyTracker({ id, tracking }: TrackedClient): ((names: readonly string[]) => void) | undefined {
     if (!tracking || tracking.isBroadcast) return undefined;

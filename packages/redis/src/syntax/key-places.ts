@@ -40,9 +40,13 @@ function hasDatabase(key: Uint8Array): boolean {
   return databaseOf(key) !== 0;
 }
 
-/** Adds the database prefix to each key. All commands expect arguments in this form. Throws as `keyIn` does. */
+/**
+ * Adds the database prefix to each key. All commands expect arguments in this form. Throws a `DcacheError` if a key
+ * starts with a prefix that is reserved for databases.
+ */
 export function withStoredKeys(command: CommandSpec, args: Arguments, database: number): Arguments {
-  // Fast path: few arguments look like a database prefix, and checking them all is cheaper than locating the keys.
+  // Keys in database 0 get no prefix, so they only need checking if an argument starts with a database prefix. That is
+  // rare, and testing all arguments is cheaper than locating the keys.
   if (database === 0 && !args.some(hasDatabase)) return args;
   return withKeys(command, args, (key) => keyIn(database, key));
 }

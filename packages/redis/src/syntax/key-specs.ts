@@ -22,6 +22,7 @@ interface KeySpec {
   readonly find: Range | 'counted' | 'pairs';
 }
 
+// Builders for `KeySpec`: `single` for one key, `many` for a range of keys, and `counted` for keys after a count.
 const single = (flags: string, first: FirstKey = 1): KeySpec => ({
   flags,
   first,
@@ -165,7 +166,7 @@ function positionsOf({ first, find }: KeySpec, args: Arguments): readonly number
   return Array.from({ length: Math.floor((lastKeyAt - start) / step) + 1 }, (_, at) => start + at * step);
 }
 
-/** Commands whose use of the key depends on the arguments. */
+/** Computes the key flags for the commands whose use of the key depends on their arguments. */
 const variableFlags: Readonly<Record<string, (args: Arguments) => string>> = {
   set: (args) => (args.slice(3).some((arg) => keywordOf(arg) === 'GET') ? updateFlags : overwriteFlags),
   delex: (args) => (args.length > 2 ? deleteFlags : 'RM delete'),
@@ -197,6 +198,7 @@ export function keyUses(
   return uses;
 }
 
+/** Converts space-separated flags to a reply: a set of simple strings. */
 export function flagSet(flags: string): RespReply {
   return new RespSet(
     flags

@@ -52,8 +52,9 @@ function parseTimeout(argument: Uint8Array | undefined): number {
 type PopPlanner = (keys: readonly Uint8Array[]) => Omit<WaitPlan, 'timeoutMs'>;
 
 /**
- * Plans a pop from one end of a list or sorted set. `toReply` receives at least one item. So that the pop can be
- * undone, its result must be the key followed by the elements, or by each member and its score.
+ * Plans a pop from one end of a list or sorted set. `toReply` receives at least one item. It must return the key
+ * followed by the elements, or by each member and its score, because the pop is undone from that reply if the client
+ * has disconnected.
  */
 function createPopPlanner(
   type: typeof list | typeof sortedSet,

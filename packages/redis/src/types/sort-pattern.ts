@@ -8,7 +8,10 @@ const numberSign = 0x23;
 const dash = 0x2d;
 const greaterThan = 0x3e;
 
-/** Key names and sort weights up to this length are free, because the reply size already limits how many there are. */
+/**
+ * Key names and sort weights up to this length are not charged to the request's allowance, because the reply size
+ * already limits how many there are.
+ */
 const freeBytes = 64;
 /**
  * The cost of each additional byte, relative to copying it. `write` is expensive because key names are retained and

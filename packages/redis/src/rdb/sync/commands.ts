@@ -57,7 +57,8 @@ function sync(_: Arguments, client: RespClient): RespReply {
   const copies = activeCopies.get(server) ?? new Map<RespClient, SyncCopy>();
   activeCopies.set(server, copies);
   if (copies.has(client)) return noReply;
-  if (server.engine) throw new RespError('ERR this node stores its data in the engine; copy it from there');
+  if (server.engine)
+    throw new RespError('ERR SYNC is not supported with --engine; copy the data from the external server');
   if (!server.checkReadiness()) throw new RespError('LOADING dcache is starting: the node has no data to copy yet');
   if (client.transaction) throw new RespError('ERR Command not allowed inside a transaction');
   if (copies.size >= maxCopies)

@@ -175,7 +175,7 @@ export class DebugSession {
     const missingBytes = recording.bytes - this.#memory.bytes;
     if (missingBytes > 0 && !this.#memory.take(missingBytes))
       throw new RespError(
-        `BUSY other clients need the memory that the debugger is using (${settingName('client-memory')}); nothing was done`,
+        `BUSY the debugger cannot continue because other clients need the memory (${settingName('client-memory')}); nothing was done`,
       );
   }
 
