@@ -14,7 +14,7 @@ tests:
         exp_alerts:
           - exp_labels: { job: dcache, severity: critical }
             exp_annotations:
-              summary: 'The cluster dcache has no leader: it answers no write and no linearizable read.'
+              summary: 'The cluster dcache has no leader, so it cannot serve writes or linearizable reads.'
               runbook: docs/runbooks/lost-quorum.md
   # A majority in memory restarted. New nodes report the present value from their start.
   - interval: 1m
@@ -41,7 +41,7 @@ tests:
         exp_alerts:
           - exp_labels: { job: late, instance: a, severity: critical }
             exp_annotations:
-              summary: The backup of late lacks the writes of the last 5m 0s.
+              summary: The backup of late is missing the writes from the last 5m 0s.
               runbook: docs/backup.md#monitoring
   # One of three voters has failed: the next failure costs the majority. Of five, two may fail.
   - interval: 1m

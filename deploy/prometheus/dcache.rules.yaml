@@ -8,7 +8,7 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: 'The cluster {{ $labels.job }} has no leader: it answers no write and no linearizable read.'
+          summary: 'The cluster {{ $labels.job }} has no leader, so it cannot serve writes or linearizable reads.'
           runbook: docs/runbooks/lost-quorum.md
       - alert: DcacheWriteOutage
         expr: max by (job) (dcache_write_outage and raft_is_leader == 1) == 1
@@ -36,20 +36,20 @@ groups:
         expr: dcache_write_losses_total > 0 and time() - dcache_last_write_loss_timestamp_seconds < 900
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.job }} has continued from its backup after a crash, and may lack acknowledged writes.'
+          summary: '{{ $labels.job }} has continued from its backup after a crash, and may have lost acknowledged writes.'
           runbook: docs/backup.md#what-a-crash-loses
       - alert: DcacheWritesRefused
         expr: sum by (job, reason) (increase(dcache_writes_refused_total[5m])) > 0
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.job }} refuses writes because of its {{ $labels.reason }}.'
+          summary: '{{ $labels.job }} is rejecting writes because of its {{ $labels.reason }}.'
           runbook: docs/observability.md#alerts
       - alert: DcacheMemoryNearlyFull
         expr: max by (job) (store_unevictable_bytes / store_max_bytes) > 0.8
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: 'Keys that are never evicted take {{ $value | humanizePercentage }} of the memory limit of {{ $labels.job }}.'
+          summary: 'Keys that are never evicted use {{ $value | humanizePercentage }} of the memory limit of {{ $labels.job }}.'
           runbook: docs/observability.md#alerts
       - alert: DcacheObjectStoreSilent
         expr: dcache_backup_silence_seconds > 30
@@ -70,7 +70,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $value }} voters of {{ $labels.job }} do not answer. They are removed after --remove-failed-after.'
+          summary: '{{ $value }} voters of {{ $labels.job }} are not responding. They will be removed after --remove-failed-after.'
           runbook: docs/runbooks/members.md
       - alert: DcacheMemberNotReplaced
         expr: >-
@@ -100,14 +100,14 @@ groups:
         expr: raft_disk_full == 1
         labels: { severity: critical }
         annotations:
-          summary: 'The disk of {{ $labels.instance }} has no space for more data. If this is true for a majority, writes are refused.'
+          summary: 'The disk of {{ $labels.instance }} has no space for more data. If this is true for a majority, writes are rejected.'
           runbook: docs/runbooks/full-disk.md
       - alert: DcacheBackupLate
         expr: dcache_backup_age_seconds > 120
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: 'The backup of {{ $labels.job }} lacks the writes of the last {{ $value | humanizeDuration }}.'
+          summary: 'The backup of {{ $labels.job }} is missing the writes from the last {{ $value | humanizeDuration }}.'
           runbook: docs/backup.md#monitoring
       - alert: DcacheSlowDisk
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(raft_append_latency_seconds_bucket[5m]))) > 0.05
@@ -128,14 +128,14 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'One request in a hundred to {{ $labels.instance }} takes {{ $value | humanizeDuration }}. The log and the web UI at /-/ name them.'
+          summary: 'One request in a hundred to {{ $labels.instance }} takes {{ $value | humanizeDuration }}. The log and the web UI at /-/ list the slow requests.'
           runbook: docs/performance.md
       - alert: DcacheRefusesWrites
         expr: sum by (instance) (rate(dcache_request_errors_total{code="busy"}[5m])) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} refuses requests: more arrive than the cluster can process.'
+          summary: '{{ $labels.instance }} is rejecting requests, because more are arriving than the cluster can process.'
           runbook: docs/sizing.md#memory
       - alert: DcacheEvictsCollections
         expr: max by (job) (increase(store_evicted_collections_total[15m])) > 0
