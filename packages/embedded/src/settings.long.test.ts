@@ -86,7 +86,7 @@ test('a snapshot adds its libraries to others, and counts one whose name is take
   await one.call('FUNCTION', 'FLUSH');
   await one.call('FUNCTION', 'LOAD', other(3));
   const { stdout, stderr } = await client('snapshot-restore');
-  assert.match(stdout + stderr, /1 were skipped/);
+  assert.match(stdout + stderr, /1 was skipped/);
   assert.deepEqual([await one.call('FCALL', 'one', '0'), await one.call('FCALL', 'other', '0')], [1, 3]);
 });
 

@@ -131,7 +131,7 @@ test('the error names the nodes with full disks and the silent nodes', () => {
   bench.tick(30);
   const { full, silent, message } = bench.policy.checkWritable()!;
   assert.deepEqual([full, silent], [[2], [3]]);
-  assert.match(message, /no disk space for the log on node 2, and 3 cannot be reached$/);
+  assert.match(message, /no disk space for the log on node 2, and node 3 cannot be reached$/);
 });
 
 test('the leader waits for a voter that has not reported its free space yet, and does not try it', () => {

@@ -56,7 +56,7 @@ function encodeToFit(response: KeyResponse, maxResponseBytes: number): Uint8Arra
   let keyCount = response.keys.length;
   for (;;) {
     const message =
-      keyCount === response.keys.length ? response.message : `truncated to ${keyCount} of ${response.keys.length}`;
+      keyCount === response.keys.length ? response.message : `truncated to ${keyCount} of ${response.keys.length} keys`;
     const payload = encodeKeyResponse({ ...response, keys: response.keys.slice(0, keyCount), message });
     if (payload.length + responseOverheadBytes <= maxResponseBytes || keyCount === 0) return payload;
     keyCount--;

@@ -37,5 +37,5 @@ test('a list of keys that is too long for a response is truncated, with a messag
   const listed = await one.keys.list();
   assert.equal(listed.errors, 0);
   assert.ok(listed.keys.size > 5 && listed.keys.size < 40);
-  assert.match(listed.messages.get('one')!, /^truncated to \d+ of 40$/);
+  assert.match(listed.messages.get('one')!, /^truncated to \d+ of 40 keys$/);
 });

@@ -90,7 +90,7 @@ export function describeUnreadKeys(
     // Matches `[slot->-id]` for an outgoing migration, and `[slot-<-id]` for an incoming one.
     const [, slot, id] = /^\[(\d+)-[<>]-(\w+)\]$/.exec(text) ?? [];
     if (id && !members.some((member) => member.id === id && isReachablePrimary(member)))
-      return `slot ${slot} is migrating between ${address} and node ${id}, which cannot be read; repair it with redis-cli --cluster fix`;
+      return `slot ${slot} is migrating between ${address} and node ${id}, but that node is not a reachable primary; run redis-cli --cluster fix to repair the cluster`;
   }
   return undefined;
 }

@@ -77,7 +77,7 @@ test('a connection error fails all calls with a description, and the server gets
     const last = (await server.send(...frames)).at(-1)!;
     assert.deepEqual([last.type, last.payload.readUInt32BE(0), server.socket.destroyed], [goAway, 0, true]);
     for (const result of await Promise.all(results)) {
-      assert.match(result, /^14 unknown: the server violates HTTP\/2: /);
+      assert.match(result, /^14 unknown: the server violated the HTTP\/2 protocol: /);
       assert.match(result, expected);
     }
   }
@@ -87,7 +87,7 @@ test('no call is sent before the settings of the server', async () => {
   const server = new ScriptedServer();
   const result = server.call();
   await server.send(frame(FrameType.settings, Flag.ack, 0));
-  assert.match(await result, /^14 unprocessed: the server violates/);
+  assert.match(await result, /^14 unprocessed: the server violated/);
 });
 
 test('a false length reserves little memory', (t) => {

@@ -27,19 +27,21 @@ export interface LogStorage extends LogReader {
   firstIndexWithin(maxBytes: number): number;
   /**
    * Writes entries, and the hard state if there is one. Replaces all entries with the same or higher indexes. Resolves
-   * when both are durable. Calls are atomic and ordered: after a crash, either all entries of a call exist or none, and
-   * those of a later call never without those of an earlier one. A hard state with only a new commit index can become
-   * durable later, but not after the entries of a later call, and not if it commits a membership change. A rejection is
-   * final, and the storage cannot be used any more. Returns undefined if the write completed synchronously, as it
-   * always does in memory.
+   * when both are durable, or returns undefined if the write completed synchronously, as it always does in memory.
+   *
+   * - Calls are atomic: after a crash, either all entries of a call exist or none do.
+   * - Calls are ordered: if a call's entries survive a crash, so do the entries of all earlier calls.
+   * - A write that changes only the commit index may be delayed, unless it commits a membership change. It must become
+   *   durable no later than the next entries.
+   * - After a rejection, the storage cannot be used again.
    *
    * `isAlone` promises that no other node receives these entries until a later call without `isAlone` has resolved. If
    * configured to do so, the storage may then resolve before the entries are durable.
    */
   append(entries: readonly Entry[], hardState: HardState | undefined, isAlone?: boolean): Promise<void> | undefined;
   /**
-   * Called while the cluster has other members, so that the storage can inform the user. Safety must depend only on
-   * `append`'s `isAlone` argument.
+   * Called while the cluster has other members. A storage can use this and `noteAlone` to adjust its caching and
+   * syncing, and to tell the user about the change. Safety must depend only on `append`'s `isAlone` argument.
    */
   noteOtherMembers?(): void;
   /** Called while this node is the leader and the only member. */

@@ -111,7 +111,10 @@ function validateCaughtUp(id: NodeId, status: Status, maxLag: number): RaftError
   if (peer === undefined || lag > maxLag)
     return new RaftError('not-caught-up', `learner ${id} is ${lag} entries behind; the limit is ${maxLag}`);
   if (!peer.recentActive || peer.state !== 'replicate')
-    return new RaftError('not-caught-up', `learner ${id} has not received the log yet: it is in state ${peer.state}`);
+    return new RaftError(
+      'not-caught-up',
+      `learner ${id} is not responding or is still catching up (replication state: ${peer.state})`,
+    );
   return undefined;
 }
 

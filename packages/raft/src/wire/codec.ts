@@ -284,7 +284,7 @@ function readCount(reader: ByteReader, minItemBytes: number, what: string): numb
   const count = reader.varint();
   if (count > maxItems || count * minItemBytes > reader.remaining)
     throw new BytesError(
-      `${count} ${what} cannot fit in the remaining ${reader.remaining} bytes at offset ${reader.offset}`,
+      `${count} ${what} cannot fit in the remaining ${reader.remaining} bytes at offset ${reader.offset}, or exceed the limit of ${maxItems}`,
     );
   return count;
 }

@@ -44,7 +44,7 @@ export function validateSuccessor(status: Status, target: NodeId, isExplicit: bo
 /** Describes which nodes have a `full` disk, and which are `silent` (not responding). */
 function noSpaceMessage(self: NodeId, full: readonly NodeId[], silent: readonly NodeId[]): string {
   const nodes = full.map((node) => (node === self ? 'this node' : `node ${node}`)).join(' and ');
-  const unreachable = silent.length === 0 ? '' : `, and ${silent.join(' and ')} cannot be reached`;
+  const unreachable = silent.length === 0 ? '' : `, and node ${silent.join(' and node ')} cannot be reached`;
   return `there is no disk space for the log on ${nodes}${unreachable}`;
 }
 

@@ -49,9 +49,10 @@ export class BatchPlan {
   #readBytes = 0;
   #resultBytes = 0;
   /** Keys that earlier steps added items to, and on which clients may be blocked. */
-  #filledKeys: Uint8Array[] = [];
-  /** `#filledKeys` as a set of names. Built lazily, because most plans never need it. */
+  readonly #filledKeys: Uint8Array[] = [];
+  /** The names of the first `#indexedCount` filled keys. Built lazily, because most plans never need it. */
   #filledNames: TextSet | undefined;
+  #indexedCount = 0;
 
   /** `valueBytes` is the expected size of the value that a write returns. */
   constructor(valueBytes: number) {
@@ -148,12 +149,12 @@ export class BatchPlan {
     return keys === 'all' || this.#hasFilled(keys);
   }
 
-  /** Whether an earlier step added items to any of these keys. Moves pending `#filledKeys` into `#filledNames`. */
+  /** Whether an earlier step added items to any of these keys. */
   #hasFilled(keys: readonly Uint8Array[]): boolean {
     this.#filledNames ??= new TextSet();
     const names = this.#filledNames;
-    // Keep the first key in `#filledKeys`, because callers test whether that list is empty.
-    for (const key of [this.#filledKeys[0]!, ...this.#filledKeys.splice(1)]) names.add(nameOf(key));
+    for (const key of this.#filledKeys.slice(this.#indexedCount)) names.add(nameOf(key));
+    this.#indexedCount = this.#filledKeys.length;
     return keys.some((key) => names.has(nameOf(key)));
   }
 }

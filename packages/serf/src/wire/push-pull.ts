@@ -119,7 +119,7 @@ function encodeSerfState(state: SerfState): Uint8Array {
   return out.copy();
 }
 
-/** Decodes Serf's part of a push/pull exchange. The result contains views of `bytes`. */
+/** Decodes Serf's part of a push/pull exchange. The result shares no memory with `bytes`. */
 export function decodeSerfState(bytes: Uint8Array): SerfState {
   if (bytes[0] !== SerfType.pushPull)
     throw new WireError(`push/pull user state must have type ${SerfType.pushPull}, got ${bytes[0]}`);

@@ -164,7 +164,7 @@ function expandSecret(rawValue: string, expansion: Expansion): string {
   }
   // Other members may or may not use the old expansion. Warn, or fail if a mismatched secret would lose the data.
   if (mayBeInUse && legacyText !== text && deployment.age === 'unknown') {
-    const ambiguity = `has a placeholder that version 0.7.0 used literally; to join instances started with that version, set ${variable} to the literal text in the environment. Otherwise write a plain \${NAME}`;
+    const ambiguity = `has a placeholder that version 0.7.0 used literally; to join instances started with that version, set the environment variable ${variable} to the unexpanded text. Otherwise, use only the form \${NAME}`;
     if (deployment.dependsOnPeers && variable === 'DCACHE_SECRET') throw createError(ambiguity);
     warn(ambiguity);
   }
