@@ -200,6 +200,6 @@ function doubleOf(text: string): number {
 function parseDecimal(bytes: Buffer, from: number, to: number): number {
   const isNegative = bytes[from] === minusSign;
   let value = 0;
-  for (let at = isNegative ? from + 1 : from; at < to; at++) value = value * 10 + bytes[at]! - digitZero;
+  for (let at = isNegative ? from + 1 : from; at < to; at++) value = value * 10 + (bytes[at]! - digitZero);
   return isNegative ? -value : value;
 }

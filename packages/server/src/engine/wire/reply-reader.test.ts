@@ -27,6 +27,14 @@ test('replies do not depend on how their bytes were divided', () => {
   }
 });
 
+test('integers around 2^53 are exact', () => {
+  const reader = new ReplyReader();
+  for (let integer = 2n ** 53n - 100n; integer < 2n ** 53n + 100n; integer++) {
+    reader.push(Buffer.from(`:${integer}\r\n:-${integer}\r\n`));
+    assert.deepEqual([`${reader.next()}`, `${reader.next()}`], [`${integer}`, `-${integer}`]);
+  }
+});
+
 test('replies of RESP3 keep their types', () => {
   const reader = new ReplyReader();
   const text =
