@@ -48,4 +48,5 @@ export { keywordOf, textOf } from './syntax/arguments.js';
 export { type Argument, parseSyntax } from './syntax/command-syntax.js';
 export { keysIn, withKeys, withStoredKeys } from './syntax/key-places.js';
 export { checkSize } from './syntax/sizes.js';
+export { bitfieldEndOffset } from './types/bitfield.js';
 export { Stream } from './types/stream-data.js';

@@ -311,6 +311,7 @@ describe('with --engine,', { skip: noRedis }, () => {
         ['APPEND', 'k', long],
         ['SETRANGE', 'k', '900', long],
         ['SETBIT', 'k', '8000', '1'],
+        ['BITFIELD', 'k', 'GET', 'u8', '0', 'SET', 'u8', '#1000', '1'],
         // These end exactly at the largest size that the engine accepts.
         ['SETRANGE', 'k', `${2 ** 29 - 1}`, 'x'],
         ['SETBIT', 'k', `${2 ** 32 - 1}`, '1'],

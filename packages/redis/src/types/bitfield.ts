@@ -1,7 +1,7 @@
 import { valueLength, valuePart } from '@dcache/base';
 import { type Found, RespError, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, Entries } from '../command/command.js';
-import { keywordOf, requireInteger, syntaxError, textOf } from '../syntax/arguments.js';
+import { ifValid, keywordOf, requireInteger, syntaxError, textOf } from '../syntax/arguments.js';
 import { longestValueBytes, parseBitOffset, writePart } from './bits.js';
 
 type Overflow = 'WRAP' | 'SAT' | 'FAIL';
@@ -78,6 +78,12 @@ function parseOperations(args: Arguments, maxValueBytes: number): readonly Opera
 function spanOf({ offset, bits }: Operation): Span & { readonly trailingBits: bigint } {
   const to = Math.floor((offset + bits + 7) / 8);
   return { from: Math.floor(offset / 8), to, trailingBits: BigInt(8 * to - offset - bits) };
+}
+
+/** Returns the offset after the last byte that a BITFIELD command writes, or 0 if it writes nothing or is invalid. */
+export function bitfieldEndOffset(args: Arguments): number {
+  const operations = ifValid(() => parseOperations(args, longestValueBytes)) ?? [];
+  return operations.reduce((max, one) => (one.name === 'GET' ? max : Math.max(max, spanOf(one).to)), 0);
 }
 
 /** A value overlaid with one command's changes. Only the bytes that the command accesses are copied. */

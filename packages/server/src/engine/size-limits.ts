@@ -1,7 +1,7 @@
 import { noBytes, utf8 } from '@dcache/base';
 import { type Limits, RespError } from '@dcache/protocol/commands';
 import type { Arguments, RespCommand } from '@dcache/redis';
-import { checkSize, keysIn, keywordOf } from '@dcache/redis';
+import { bitfieldEndOffset, checkSize, keysIn, keywordOf } from '@dcache/redis';
 
 /** The default maximum size of a Redis string, 512 MiB. */
 const engineMaxValueBytes = 2 ** 29;
@@ -34,9 +34,11 @@ export function enforceLimits(command: RespCommand, args: Arguments, limits: Lim
   return [utf8('EVAL'), utf8(appendScript), utf8('1'), args[1]!, args[2]!, utf8(`${maxValueBytes}`)];
 }
 
-/** Returns the offset after the last byte that SETRANGE or SETBIT writes, or 0 for any other command. */
+/** Returns the offset after the last byte that SETRANGE, SETBIT or BITFIELD writes, or 0 for any other command. */
 function writeEndOffset(name: string, args: Arguments): number {
   if (name === 'setrange' && args[3]!.length > 0) return Number(keywordOf(args[2])) + args[3]!.length;
   if (name === 'setbit') return Math.floor(Number(keywordOf(args[2])) / 8) + 1;
+  // The engine checks only where a field begins, so it accepts one that ends a few bytes beyond its maximum size.
+  if (name === 'bitfield') return Math.min(bitfieldEndOffset(args), engineMaxValueBytes);
   return 0;
 }
