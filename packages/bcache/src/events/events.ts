@@ -72,7 +72,10 @@ interface PendingEvent {
  * change is complete, so that they can use the cache. Only `onFault` receives the errors of listeners.
  */
 export class Events extends EventEmitter<CacheEvents> {
-  /** Whether reads must check for events: there are listeners for reads or recorded events, or the cache is closed. */
+  /**
+   * Whether a read must leave its fast path. True if `hit` or `miss` has a listener, if events are waiting for
+   * `settle`, or if the cache is closed, so that the read throws.
+   */
   watchesReads = false;
   #isClosed = false;
   #pendingEvents: PendingEvent[] = [];
@@ -96,6 +99,7 @@ export class Events extends EventEmitter<CacheEvents> {
   /** Stops emitting key events, because their listeners can no longer use the cache. */
   close(): void {
     this.#isClosed = true;
+    // Only the slow path of a read checks whether the cache is closed.
     this.watchesReads = true;
   }
 

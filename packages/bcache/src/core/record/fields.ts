@@ -36,7 +36,7 @@ export function encodeFields<M extends Typed>(formats: Formats<M>, message: M, c
   return writer.finish();
 }
 
-/** Decodes a message. Throws a `BytesError` for anything that `encodeFields` does not write. */
+/** Decodes a message. Throws a `BytesError` if it is malformed. */
 export function decodeFields<M extends Typed>(formats: Formats<M>, bytes: Uint8Array): M {
   const reader = new ByteReader(bytes);
   const type = reader.u8();
