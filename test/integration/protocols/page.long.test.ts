@@ -341,14 +341,14 @@ test('the page reports that its node is down, and recovers with it', { skip, tim
   const other = await open(context, { viewport: { width: 1280, height: 900 } });
   await other.page.goto(`http://127.0.0.1:${cluster.nodes[0]!.rpcPort}/-/`);
   await node.kill();
-  await holds(page, `document.getElementById('state').textContent === 'No answer'`);
+  await holds(page, `document.getElementById('state').textContent === 'No response'`);
   assert.equal(await page.locator('#notice').isVisible(), true);
   await holds(other.page, `document.querySelectorAll('#members .dot[data-state="bad"]').length === 1`);
   if (shots) await other.page.screenshot({ path: join(shots, 'failed.png'), fullPage: true });
   if (shots) await page.screenshot({ path: join(shots, 'gone.png'), fullPage: true });
   node.start('--join', cluster.nodes[0]!.serfAddress);
   await eventually('it is ready', async () => (await node.status()).isReady);
-  await holds(page, `document.getElementById('state').textContent !== 'No answer'`);
+  await holds(page, `document.getElementById('state').textContent !== 'No response'`);
   assert.equal(await page.locator('#notice').isVisible(), false);
 });
 
