@@ -11,7 +11,7 @@ import {
 /** A function whose results are cached by its arguments. */
 export type LoadFunction = (...args: never[]) => unknown;
 
-/** Longer arguments are replaced by their hash. */
+/** If the serialized argument list is longer than this, the key contains its hash instead. */
 const maxTextLength = 1_000;
 const maxDepth = 100;
 const sourceHashLength = 10;

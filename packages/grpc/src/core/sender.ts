@@ -59,6 +59,7 @@ export class Sender<Owner> {
     return this.#initialStreamWindow;
   }
 
+  /** Removes and returns the output that is ready for the socket. */
   take(): readonly Uint8Array[] {
     return this.#out.take();
   }
@@ -142,7 +143,8 @@ export class Sender<Owner> {
 
   /**
    * Lets large messages add about `bytes` more to the output until the next call, and resumes blocked streams. The
-   * limit keeps small messages from queuing behind a whole flow control window.
+   * limit keeps small messages from queuing behind a whole flow control window. Also lowers the maximum frame size to
+   * `bytes`. A later call does not raise it again.
    */
   allow(bytes: number): void {
     this.#allowedBytes = bytes;

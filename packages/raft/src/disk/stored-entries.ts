@@ -28,7 +28,7 @@ export class StoredEntries {
   readonly #segments: SegmentStore;
   /** At most this many bytes of written entries stay in memory. */
   readonly #cacheBytes: number;
-  /** Whether the cluster has no other member. */
+  /** Whether the cluster has no other member. The caller sets this, and it selects the smaller cache size. */
   isAlone = true;
   readonly #locations = new EntryLocations();
   /** The newest entries. Invariant: contains all entries that have not been written yet. */

@@ -29,7 +29,7 @@ export interface StarterHost {
   readonly client: RespClient;
   readonly steps: StepQueue;
   readonly replies: ReplyQueue;
-  /** `isStranger` tells the reader that the client has not authenticated. */
+  /** The request parser. `isStranger` is set until the client authenticates, and lowers the parser's size limits. */
   readonly reader: Pick<RespRequestReader, 'isStranger'>;
   readonly memory: ConnectionMemory;
   /** Returns true if the command must be skipped because its client has disconnected. May end the connection. */

@@ -52,6 +52,7 @@ export function toError(thrown: unknown): RespError {
 /** Error codes that mean a write failed because of the cluster's state, rather than its arguments or the data. */
 const unavailableCodes: ReadonlySet<ErrorCode> = new Set([...outageCodes, 'busy', 'overloaded', 'disk-full']);
 
+/** Whether a command failed because of the cluster's state: an outage, overload or a full disk. */
 export function isUnavailable(error: unknown): boolean {
   return error instanceof DcacheError && unavailableCodes.has(error.code);
 }

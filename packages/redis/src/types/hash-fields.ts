@@ -63,6 +63,7 @@ function outcomesOf(reply: Reply | undefined, unchangedCode: number): RespReply 
   });
 }
 
+/** Defines HEXPIRE or a variant. `unit` is the option that describes its time: `EX`, `PX`, `EXAT` or `PXAT`. */
 function defineExpire(name: string, unit: string, timeSyntax: string, summary: string): Definition {
   return {
     syntax: `${name} key ${timeSyntax} [NX | XX | GT | LT] ${fieldListSyntax}`,

@@ -14,10 +14,11 @@ export interface VoterFacts {
    * can keep the writer lease, which they need to accept writes, only if one of them can reach the object store.
    */
   readonly mayFailOver: (id: number) => boolean;
+  /** Whether the voter can reach the object store that holds the backup. */
   readonly reachesStore: (id: number) => boolean;
 }
 
-/** Returns how many more voters can fail at once, in any combination, without stopping the cluster's writes. */
+/** Returns how many more voters can fail concurrently, in any combination, without stopping the cluster's writes. */
 export function toleratedFailures(facts: VoterFacts): number {
   const toleratedBy = (voters: readonly number[]): number => {
     const healthyVoters = fullyLinked(voters.filter(facts.canCommit), facts);

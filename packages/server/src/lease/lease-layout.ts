@@ -9,7 +9,7 @@ export const TimeIndex = {
   untilWall: 1,
   /** The time after which a read requests a lease renewal. */
   renew: 2,
-  /** The latest timestamp of any log entry added to the counters, in log time. */
+  /** The latest timestamp, in log time, of the entries that `LeaseTable` has decoded. It skips very large entries. */
   stamp: 3,
 } as const;
 

@@ -16,9 +16,13 @@ import type { LocalNode, LocalPlatform } from '../members/local-node.js';
 /** A node's access to sockets, files and the process. The simulator replaces this and runs all other code unchanged. */
 export interface Platform extends LocalPlatform {
   connect(group: Group, localNode: LocalNode, context: NodeContext): Links;
+  /** Moves an obsolete log into a subdirectory of the data directory. */
   readonly setLogAside: typeof setLogAside;
+  /** Saves an in-memory node's data to disk after a log entry has failed to apply. */
   readonly rescueAfterApplyError: typeof rescueAfterApplyError;
+  /** Saves an in-memory node's data to disk before the node gives way to another cluster. */
   readonly rescueBeforeYielding: typeof rescueBeforeYielding;
+  /** Returns unused memory to the operating system. */
   readonly freeUnused: typeof freeUnused;
   /** Keeps the process running until the returned function is called. */
   keepAlive(): () => void;

@@ -98,8 +98,8 @@ export class Tls {
         if (servesHttp && protocols.includes('http/1.1')) return 'http/1.1';
         return protocols.includes('h2') ? 'h2' : undefined;
       },
-      // A peer's certificate is requested here but verified after its hello. A client's is verified during the
-      // handshake.
+      // A peer's certificate is requested here, but `peerFault` verifies it later, once the peer has sent its name. A
+      // client's certificate is verified during the TLS handshake.
       requestCert: this.#files.serverCa !== undefined || this.#files.peerCa !== undefined,
       rejectUnauthorized: this.#files.serverCa !== undefined,
     });

@@ -5,7 +5,7 @@ import { markReusable } from '@dcache/base';
  * M_MMAP_THRESHOLD).
  */
 export const SLAB_BYTES: number = 32 * 2 ** 20;
-/** The first segments are ordinary buffers, so that a small store needs no slab. */
+/** Up to this total size, segments are "loose": each has its own buffer, so that a small store needs no slab. */
 const LOOSE_BYTES = 8 * 2 ** 20;
 /** A slab is emptied only if the other slabs can hold its segments with this many bytes to spare. */
 const MARGIN_BYTES = 4 * 2 ** 20;

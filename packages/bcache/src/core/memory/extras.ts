@@ -73,6 +73,7 @@ export class Extras {
     if (slot < this.#tags.length) this.#tags[slot] = undefined;
   }
 
+  /** Frees the arrays of all slots. */
   release(): void {
     this.#dots = this.#gracePeriodsMs = this.#fillDurationsMs = this.#partStartStamps = this.#createdAtMs = noNumbers;
     this.#tags = [];

@@ -160,8 +160,9 @@ export class Witness {
   }
 
   /**
-   * Updates `#partnerLag`, and returns whether the partner appears lost. This only triggers the vote, so a false
-   * positive merely costs a backup record and the partner's promotion back to voter.
+   * Returns whether the partner appears lost. On the leader, also updates `#partnerLag` and may dial a disconnected
+   * partner. The result only triggers the vote, so a false positive merely costs a backup record and the partner's
+   * promotion back to voter.
    */
   #checkPartnerLost(): boolean {
     const { group, clock } = this.#context;
