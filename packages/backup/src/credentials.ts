@@ -34,8 +34,9 @@ export function credentialsFromEnv(env: Environment): Credentials | undefined {
 export type CredentialsCache = (rejected?: Credentials) => Promise<Credentials>;
 
 /**
- * Caches credentials and renews them in the background before they expire. Renewing on demand could be too late,
- * because the application's provider may no longer respond during shutdown.
+ * Caches credentials. A call that finds them due for renewal starts it in the background, and returns the cached
+ * credentials if they are still valid. There is no timer. Waiting until they expire could be too late, because the
+ * application's provider may no longer respond during shutdown.
  */
 export function cachedCredentials(provide: CredentialsProvider, clock: Clock = systemClock): CredentialsCache {
   let cached: Credentials | undefined;

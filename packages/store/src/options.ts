@@ -76,7 +76,7 @@ export interface Settings {
   readonly maxValueBytes: number;
 }
 
-/** Local settings, which can differ between replicas. */
+/** Settings that snapshots do not contain. All except `groupOf` can differ between replicas. */
 export interface LocalSettings {
   readonly hash: KeyHash;
   readonly groupOf: GroupOf;

@@ -35,6 +35,8 @@ export type LeaseWait = (typeof LeaseWait)[keyof typeof LeaseWait];
  * Messages between a node that wants to fill a key (load its value for `getOrSet`) and the key's coordinator, which
  * grants one lease at a time. The coordinator replies to `ask` with `grant`, or with `done` if the node gets no lease.
  * The holder ends its lease with `release`.
+ *
+ * `id` matches a reply to its request, and `space` is the key's namespace.
  */
 export type LeaseMessage =
   | {

@@ -123,7 +123,8 @@ export function accelerateNodeRedis(base: NodeRedis, acceleration: Acceleration)
       return run.apply(this, args);
     };
   }
-  // Keep the transaction flag if commands were queued while disconnected, because they may include an open MULTI.
+  // A reconnect ends any transaction, and `reset` records that. Commands that were queued while disconnected may
+  // include an open MULTI, however, so in that case forget only the rest of the connection's state.
   base.on('ready', () => (pendingCount === 0 ? accelerated.reset() : accelerated.forgetState()));
   base.duplicate = function (...args) {
     const copy = duplicate.apply(this, args);

@@ -7,7 +7,7 @@ import type { Trace } from './trace.js';
  *
  * ```
  *        offset          inProgress            offset + entries.length
- *          |  being written  |  not returned yet  |
+ *          |  being written  |  waiting for write |
  * ```
  *
  * Invariant: offset <= inProgress <= offset + entries.length. `entries[i]` has index offset + i. A new snapshot is at

@@ -91,6 +91,7 @@ export class ConnectionMemory {
     return false;
   }
 
+  /** Creates a reservation through which one command charges its reply to this connection's share. */
   openReplyMemory(): ReplyReservation {
     return this.#resources.createReservation(this.#replyShare);
   }

@@ -18,6 +18,7 @@ const Flag = { canVote: 1, reachesStore: 2, hasAssessment: 4, hasExtension: 8, i
 export interface BackupHealth {
   /** Whether the backup, as the tiebreaker between two voters, would side with this node if the other voter failed. */
   readonly canVote: boolean;
+  /** Whether the node can reach the object store that holds the backup. */
   readonly reachesStore: boolean;
   /** Why the node cannot rely on the backup. */
   readonly problem: string | undefined;

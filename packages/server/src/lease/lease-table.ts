@@ -83,7 +83,7 @@ export class LeaseTable implements LeaseReader {
     this.#times.store(TimeIndex.untilWall, Math.min(this.#grantedUntil.wallMs, this.#limit.wallMs));
   }
 
-  /** Returns the counters to increment for an entry, and records its timestamp in `TimeIndex.stamp`. */
+  /** Returns the counters to increment for an entry. If it decodes the entry, also updates `TimeIndex.stamp`. */
   #recordStampAndListCounters(data: Uint8Array): number[] {
     if (data.length === 0) return [];
     if (data.length > maxDecodedBytes) return [CounterIndex.blocking];

@@ -84,7 +84,8 @@ export class ServerNode {
     });
     this.#isCaughtUp = createReadinessCheck(group, () => this.lifecycle.isServing && !this.member.isStandby, clock);
     this.diagnostics = this.#createDiagnostics(context);
-    // The backup already logs why the node is restoring or on standby.
+    // The reporter logs why the node is not ready. Treat a node that is restoring or on standby as ready here, because
+    // the backup already logs the reason.
     const needsNoReport = (): boolean =>
       this.diagnostics.isReady || (backup?.failover.view().state ?? 'active') !== 'active';
     this.#readiness = new ReadinessReporter({ ...nodeContext, localNode, group, isReady: needsNoReport });
@@ -268,6 +269,7 @@ export class ServerNode {
     });
   }
 
+  /** Returns why this node cannot serve reads although it has a leader, or undefined if it is not stuck. */
   #stuckReason(): string | undefined {
     const { group } = this.member;
     return group.health.node.checkStuck();

@@ -10,7 +10,8 @@ import { admit } from './limits.js';
 // 0 for a missing key, and `engine.read` decodes an entry into the shared `engine.record`.
 
 /**
- * Applies `change` to a key's collection, creating or deleting the entry as needed. See `Store.edit`.
+ * Applies `change` to a key's collection, creating or deleting the entry as needed. If `change` returns false, the
+ * entry is not written. `newExpiresAtMs` applies only if the entry is created. See `Store.edit`.
  *
  * A large collection keeps its items in trees. If an entry's flags say that it has trees, the entry owns the roots
  * registered with `setRoots`. The engine frees them when the entry is removed or rewritten without trees.
