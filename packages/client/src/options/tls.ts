@@ -3,7 +3,7 @@ import { ArgumentError, type Known } from '@dcache/base';
 import { checkKnown, checkText, toBytes } from './argument.js';
 
 export interface TlsOptions {
-  /** Trusted CA certificates in PEM format. Defaults to the system's certificate authorities. */
+  /** Trusted CA certificates in PEM format. Defaults to the certificate authorities that Node.js trusts. */
   readonly ca?: Uint8Array | string | undefined;
   /** Client certificate in PEM format, for servers that require mTLS. Requires `key`. */
   readonly cert?: Uint8Array | string | undefined;

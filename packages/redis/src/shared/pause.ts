@@ -16,7 +16,7 @@ export class Pause {
     this.#clock = clock;
   }
 
-  /** Starts or extends the pause. Never shortens an existing pause. */
+  /** Starts or extends the pause. Never shortens an existing pause, or narrows it from all commands to writes. */
   begin(durationMs: number, pausesAllCommands: boolean): void {
     this.#endsAtMs = Math.max(this.#endsAtMs, this.#clock.monotonicMs() + durationMs);
     this.pausesAllCommands ||= pausesAllCommands;
@@ -37,7 +37,7 @@ export class Pause {
     for (const run of waiters) run();
   }
 
-  /** Calls `run` once, after the pause. */
+  /** Calls `run` when the pause ends. Call this only during a pause. A function that is passed twice runs only once. */
   runAfterEnd(run: () => void): void {
     this.#waiters.add(run);
   }

@@ -42,7 +42,8 @@ export interface QueryHandlerSetup {
 }
 
 /**
- * Maximum number of received queries that can still be answered. Further ones are rebroadcast, but cannot be answered.
+ * Maximum number of received queries that can await a response. Further queries are still rebroadcast and acknowledged,
+ * but are not delivered to the application.
  */
 const maxAnswerableQueries = 4096;
 /** The protocol version that introduced relaying. */

@@ -36,8 +36,8 @@ export class LeaseView {
   }
 
   /**
-   * Wraps `read` with the lease checks. The returned function gives `ask` if the read requires a read barrier or must
-   * run on the node's thread.
+   * Wraps `read` with the lease checks. The returned function returns `'ask'` if the caller must ask the node instead,
+   * because the read requires a read barrier or must run on the node's thread.
    *
    * `logMs` must never be behind log time. The node's thread knows that time exactly, but an I/O thread learns it with
    * a delay, and an application may read after a machine suspension that the node has not noticed yet.

@@ -39,7 +39,10 @@ const directTimeoutMs = 2_000;
 /** Delay before a direct address that did not respond is tried again, in milliseconds. */
 const directRetryMs = 30_000;
 
-/** Once more than `maxDials` peers are tracked, entries older than `maxDialAgeMs` are deleted. */
+/**
+ * Once more than `maxDials` peers are tracked, a peer's state is deleted unless a dial is pending, or its last backoff
+ * ended within `maxDialAgeMs` or is still running.
+ */
 const maxDials = 64;
 const maxDialAgeMs = 60_000;
 
@@ -74,7 +77,10 @@ export class Dials {
     return count;
   }
 
-  /** Dials a peer at its direct address if it has one, and falls back to its RPC address. */
+  /**
+   * Dials a peer at its direct address if it has one, and falls back to its RPC address. Does nothing while an attempt
+   * is pending, during the backoff, or if the peer's address is unknown.
+   */
   dial(id: NodeId): void {
     const dial = this.#ensureStateIfDue(id);
     if (dial) this.#startAttempt(id, dial, () => this.#connect(id, dial));

@@ -5,7 +5,10 @@ import { equalAt } from '../records/record.js';
 import type { EntryMeta, ScanEntry, ScanOptions, ScanPage } from '../types.js';
 import type { Engine } from './engine.js';
 
-/** Maximum number of entries that one page of a scan visits, matching or not. This takes a few milliseconds. */
+/**
+ * Limits the work for one page to a few milliseconds. `scan` counts every entry that it visits, matching or not.
+ * `scanFrom` counts only the entries that it skips because they belong to another group.
+ */
 const MAX_SCANNED = 10_000;
 /** The number of distinct key hashes. A scan visits them in ascending order. */
 const HASH_SPACE = 2 ** 32;

@@ -25,10 +25,10 @@ const TOLERATED_SEGMENTS = 3;
 const MAX_LIVE_FRACTION = 0.875;
 
 /**
- * Stores records in large buffers outside the garbage-collected heap. A segment is filled from its start. It is only
- * overwritten in place by `Engine`, with a record of the same size that no view sees. Freeing a record only changes
- * counters. A segment without live records is reused. A record larger than a quarter of a segment gets a dedicated
- * buffer, in which it can also grow.
+ * Stores records in large buffers (segments) outside the garbage-collected heap. A segment is filled from its start.
+ * `Engine` may overwrite a record in place, but only if the new record has the same size and no view can see the old
+ * one. Freeing a record marks it as dead and updates the counters. A segment without live records is reused. A record
+ * larger than a quarter of a segment gets a dedicated buffer, in which it can also grow.
  *
  * A view is a snapshot's read-only reference to the segments. `Epochs` determines which segments a view can see.
  *
@@ -89,8 +89,8 @@ export class Arena implements SegmentOwner {
   }
 
   /**
-   * The fragmentation ratio: the size of the standard segments divided by their live bytes. 1 if there are too few
-   * segments to matter.
+   * The fragmentation ratio: the size of the standard segments, less `TOLERATED_SEGMENTS` of them, divided by the live
+   * bytes of all standard segments. It is never below 1.
    */
   get fragmentation(): number {
     const bytes = (this.#standardSegmentCount - TOLERATED_SEGMENTS) * this.segmentBytes;

@@ -30,6 +30,7 @@ export class KeyList {
     else this.#unlistedCount++;
   }
 
+  /** Whether the key is listed. Returns false for a key that was only counted, because the list was full. */
   has(name: KeyName): boolean {
     return this.#rows.size > 0 && this.#rows.has(rowIdOf(name));
   }
@@ -39,6 +40,7 @@ export class KeyList {
     this.#unlistedCount = 0;
   }
 
+  /** Removes a listed key. A key that was only counted remains in `size`. */
   delete(name: KeyName): void {
     if (this.#rows.size > 0) this.#rows.delete(rowIdOf(name));
   }
