@@ -16,8 +16,8 @@ export interface LuaHost {
 
 export interface LuaDebugger {
   /**
-   * Lua code that is called with a function that invokes the host and the table of loaded libraries, and returns a
-   * function that inspects the script.
+   * The debugger's Lua code. It receives two arguments: a function that calls the host, and the table of loaded
+   * libraries. It must return the function that inspects the script.
    */
   readonly source: Uint8Array;
   /** The seed of `math.random`. */

@@ -1,8 +1,9 @@
 import type { SessionStamp } from './command.js';
 
 /**
- * The maximum size of the window of writes that starts at the oldest one still waiting for its reply ("unanswered").
- * The cluster must keep the replies for this whole window, and stores only 4,096 replies per session.
+ * Limits how far a session's writes may run ahead of its oldest unanswered write, which is one that is still waiting
+ * for its reply. The cluster must keep the replies to all writes from that one on, and stores only 4,096 replies per
+ * session.
  */
 export const maxUnanswered = 4_000;
 

@@ -24,8 +24,8 @@ const unitAliases: Readonly<Record<string, string>> = {
 };
 
 /**
- * Parses `1500`, `250ms`, `30s`, `5 min`, `1h30m`, `2 days` or `1w` to milliseconds. Returns undefined for any other
- * text. Runs in linear time.
+ * Parses a duration such as `1500`, `250ms`, `1.5s`, `5 min`, `1h30m`, `2 days` or `1w` to milliseconds. A leading
+ * minus sign makes the result negative. Returns undefined if the text is not a duration. Runs in linear time.
  */
 export function durationMs(text: string): number | undefined {
   const trimmed = text.trim();

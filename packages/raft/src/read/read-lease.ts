@@ -60,10 +60,11 @@ const expired: LeaseMoment = { monotonicMs: Number.NEGATIVE_INFINITY, wallMs: Nu
  * To see why this is safe, consider a write that a client observed before the read began, and that is therefore
  * committed:
  *
- * - If it was in the leader's log at the grant, it is applied, because the lease opens only then. The read index would
- *   not suffice: this node may have reported an uncommitted entry as counted, and then lost it in a crash.
- * - If this leader has appended it later, this process has reported or acknowledged it: see `LeaseGrants`. So it is
- *   applied or counted.
+ * - If the write was in the leader's log at the grant, this node has applied it, because the lease opens only after
+ *   those entries are applied. Waiting for the read index would not suffice: this node may have reported an uncommitted
+ *   entry as counted, and then lost it in a crash.
+ * - If the same leader appended the write later, it committed the write only after this process had reported or
+ *   acknowledged it (see `LeaseGrants`). The write is therefore applied or counted.
  * - No other leader has committed it. Every quorum contains a node that refuses to vote during the lease, or this node,
  *   which closes the lease before it votes.
  *

@@ -4,13 +4,15 @@ import type { Clock, Logger } from '@dcache/base';
 const warningShare = 0.8;
 /** A shortage ends when usage falls below this fraction of the limit. */
 const recoveryShare = 0.7;
-/** Minimum time before a warning repeats after a shortage has ended. During a shortage, `reminderMs` applies. */
+/** Once a shortage has ended, a warning may repeat after at most this time. */
 const cooldownMs = 600_000;
+/** The interval between repeated warnings during a shortage. */
 const reminderMs = 6 * 3_600_000;
 
 export interface FillWarningOptions {
-  /** The name of the limit, and how to raise it. */
+  /** The name of the limit, as it appears in the warning. */
   readonly limit: string;
+  /** Advice on how to raise the limit. */
   readonly remedy: string;
   /** Describes the key prefixes that use the most memory. */
   readonly largestPrefixes: () => string;

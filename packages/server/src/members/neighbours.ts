@@ -13,8 +13,9 @@ const listenState = '0A';
 const firstUserPort = 1_024;
 
 /**
- * Whether another local process may be a gossip node, judging by a port that is open for both TCP and UDP. A node bound
- * to loopback can have peers only on the same machine. Returns true if this cannot be determined.
+ * Whether this node may have peers. A node bound to loopback can have peers only on the same machine, so this looks for
+ * another local port that is open for both TCP and UDP, as a gossip port is. Returns true for any other `host`, and if
+ * the socket tables cannot be read.
  */
 export async function mayHaveNeighbours(host: string, ownPort: number): Promise<boolean> {
   if (!isLoopback(host)) return true;

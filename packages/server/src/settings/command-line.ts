@@ -75,7 +75,10 @@ export function normalizeArguments(args: readonly string[], flags: readonly Sett
   });
 }
 
-/** Parses the command line. Throws a `CommanderError` after it has printed the help or an error. */
+/**
+ * Parses the command line. Throws a `CommanderError` after it has printed the help or an error, or a `TypeError` if a
+ * boolean flag has an invalid value.
+ */
 export function parseCommandLine(args: readonly string[], version: string): CommandLine {
   const program = newProgram('dcache', epilogue)
     .description(overview)

@@ -1,7 +1,10 @@
 /** A placeholder Raft ID for an unidentified successor, which only the object store can rule out. */
 export const unknownSuccessor = 0;
 
-/** A member is reported as missing after this time, which is well before it would send its first probe. */
+/**
+ * A member is reported as missing after this time, which is well before it would store its first probe. A probe is an
+ * object that a member stores in the object store before it fails over, to test whether the backup's writer is alive.
+ */
 const missingAfterMs = 2_000;
 /** The gossip tags have space for this many IDs. */
 const maxReportedIds = 3;
