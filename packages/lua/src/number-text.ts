@@ -2,8 +2,10 @@ import { layout } from './layout.js';
 import type { Memory } from './memory.js';
 
 /*
- * Number conversions that the host performs for the C code. Each returns 1 if it handled the conversion. The C library
- * emulates 128-bit numbers, which takes microseconds, although most numbers in scripts are integers.
+ * Number conversions that the host performs for the C code. The C library emulates 128-bit numbers, which takes
+ * microseconds, although most numbers in scripts are integers.
+ *
+ * `parseInteger`, `formatNumber` and `formatInteger` return 1 if they handled the conversion, and 0 to leave it to C.
  * The parameters `text`, `format`, `values` and `result` are addresses in the module's memory.
  */
 

@@ -1,7 +1,7 @@
 /**
- * Parses regular expressions in the syntax of Go (RE2). It has no backreferences and no look-around, so the matching
- * time is at most proportional to the length of the expression times that of the text (Cox: Regular Expression Matching
- * Can Be Simple And Fast, 2007).
+ * A parsed regular expression in the syntax of Go (RE2). That syntax has no backreferences and no look-around, so the
+ * matching time is at most proportional to the length of the expression times the length of the text (Cox: Regular
+ * Expression Matching Can Be Simple And Fast, 2007).
  */
 export type Pattern =
   /** Matches one code point for which `matches` is true. */
@@ -34,6 +34,7 @@ export class PatternError extends Error {
   override readonly name = 'PatternError';
 }
 
+/** Parses a regular expression. Throws a `PatternError` if it is invalid. */
 export function parsePattern(expression: string): Pattern {
   return new Parser(expression).parse();
 }

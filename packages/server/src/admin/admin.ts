@@ -91,8 +91,9 @@ export class Admin implements AdminHandler {
   }
 
   /**
-   * Removes the dead member named `id`, or else this node, from the cluster. If this node has left, returns a function
-   * that shuts it down, so that the caller can send its reply first.
+   * Removes a member from the cluster. If `id` names another member, that member must be dead and this node must be the
+   * leader. If `id` is undefined or names this node, this node leaves. The result is then a function that shuts the
+   * node down, so that the caller can send its reply first.
    */
   async leave(id: string | undefined): Promise<(() => void) | undefined> {
     const { log, router, departure } = await this.#admitRequest();

@@ -1,5 +1,5 @@
-// Collects the updates of one turn of the event loop. Example: a handler on a sets 50 keys. b gets one message with 50
-// updates instead of 50 messages.
+// Collects the updates of one turn of the event loop. For example, if a request handler sets 50 keys, each peer
+// receives one message with 50 updates instead of 50 messages.
 
 import { ByteWriter } from '@dcache/base';
 import type { Change } from '../record/change.js';
@@ -11,6 +11,7 @@ const flushThresholdBytes = 64 * 1024;
 
 export class Outbox {
   readonly #writer = new ByteWriter(flushThresholdBytes);
+  /** The previous update's dot (issue time) and namespace, against which the next update is encoded. */
   #run: Run = { dot: 0, space: undefined };
   #count = 0;
 

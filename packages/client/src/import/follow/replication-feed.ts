@@ -20,7 +20,7 @@ const maxSilenceMs = 90_000;
 const pollMs = 5;
 const eofMarkerBytes = 40;
 const keylessCommands = new Set(['select', 'ping', 'multi', 'exec', 'publish', 'spublish', 'script']);
-/** Commands that can affect any key, and therefore require a full pass. */
+/** Commands that can affect any key. They require a full pass, which is a scan of all keys in the source. */
 const globalCommands = new Set(['flushall', 'flushdb', 'swapdb', 'sflush', 'trimslots', 'cluster']);
 
 /**

@@ -10,6 +10,7 @@ type Context = Pick<BackupContext, 'chain' | 'node' | 'tasks' | 'timing' | 'cloc
  * Detects an object store that drops packets. Nothing else shows this promptly: requests fail only after long retries,
  * and an idle cluster has no backup lag.
  *
+ * The leader regularly polls the object store for a handover request. Silence is the time without a successful poll.
  * A poll takes several event loop turns, and a long script can block each of them. To exclude that time, silence is
  * measured by adding up the nominal delays of short timers.
  */
@@ -32,7 +33,7 @@ export class SilenceWatch {
     return this.silentMs >= this.#context.timing.stepDownMs && this.#isSilent();
   }
 
-  /** Describes the silence. Undefined until it has lasted for `warnAfterMs`. */
+  /** A warning about the unresponsive object store. Undefined until the silence has lasted for `warnAfterMs`. */
   get message(): string | undefined {
     if (this.silentMs < warnAfterMs) return undefined;
     return `${this.#context.chain.archive.url} has not responded for ${Math.floor(this.silentMs / 1_000)} s`;

@@ -20,7 +20,10 @@ interface Context {
  */
 export class KeyChange {
   readonly #context: Context;
-  /** Until this time, there may be a standby that has not sent its first probe. */
+  /**
+   * Until this time, there may be a standby that has not sent its first probe. A probe is the `standby` object in the
+   * backup, with which a standby tests whether the writer is alive. It also lists the keys that the standby has.
+   */
   #standbyExpectedUntilMs = Number.NEGATIVE_INFINITY;
   #lastReportedNode: string | undefined;
 
