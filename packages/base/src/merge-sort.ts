@@ -1,7 +1,8 @@
 import type { Steps } from './steps.js';
 
-/** Number of items sorted per step, and merged per step. A comparison can take a microsecond. */
+/** The number of items in an initial run, which is sorted in one step. A comparison can take a microsecond. */
 const runItems = 256;
+/** The number of items merged per step. */
 const stepItems = 1_024;
 
 /** Sorts items in steps, and returns a new array. Yields regularly so that other clients can be served. */

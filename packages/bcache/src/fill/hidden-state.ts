@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util';
 
 /*
- * Detects state in an argument that the cache key would not capture. Each function returns a description of that state,
- * or undefined if there is none.
+ * Detects state in an argument that the cache key would not capture. Each `find` function returns a description of that
+ * state, or undefined if there is none.
  */
 
 /** Built-in classes whose entire content is included in the key. */

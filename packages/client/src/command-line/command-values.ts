@@ -19,6 +19,7 @@ export function durationOption(flags: string, description: string, defaultMs: nu
   return new Option(flags, description).argParser(parse).default(defaultMs, `${defaultMs / 1_000}s`);
 }
 
+/** Parses a TTL into milliseconds, or returns Infinity for `none`. Prints a warning if a unit seems to be missing. */
 export function parseTtl(text: string): number {
   return text === 'none' ? Number.POSITIVE_INFINITY : durationWithWarning('the TTL', usualTtlMs)(text);
 }

@@ -126,7 +126,7 @@ export class ClusterHealth {
     this.#sendReport((to) => this.#receivedReports.has(to) || !this.#sentReports.has(to));
   }
 
-  /** Sends the report of this node if it has changed. */
+  /** If this node's report has changed, sends it to the members from which this node has a current report. */
   update(): void {
     if (this.#receivedReports.size > 0) this.#sendReport((to) => this.#receivedReports.has(to));
   }
@@ -188,8 +188,9 @@ export class ClusterHealth {
   }
 
   /**
-   * Assesses the cluster. A 0.9.0 member sends no reports, so it is assumed to be as healthy as this node. If such a
-   * member leads, its followers do the assessment themselves.
+   * Assesses the cluster. This may dial members that are not connected, and clears a commit lag that has ended. A 0.9.0
+   * member sends no reports, so it is assumed to be as healthy as this node. If such a member leads, its followers do
+   * the assessment themselves.
    */
   #assess(status: RaftStatus): Assessment {
     const { log, links, nameOf } = this.#options;
@@ -239,7 +240,10 @@ export class ClusterHealth {
     });
   }
 
-  /** Whether the leader is connected to a majority. Raft itself notices the loss only after an election timeout. */
+  /**
+   * Whether the leader is connected to a majority. Raft itself notices the loss only after an election timeout. If too
+   * few voters have sent reports, this dials the silent voters.
+   */
   #checkQuorum({ id: self, confState, forsaken }: RaftStatus): boolean {
     const { links, nameOf } = this.#options;
     // "Forsaken" voters have been declared lost, and no longer count toward the quorum.

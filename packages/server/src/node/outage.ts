@@ -44,7 +44,10 @@ export class Outage implements RespOutage {
     return this.#clock.monotonicMs() - this.#changedAtMs < limitMs;
   }
 
-  /** Call this every second, and whenever the leader, a connection or the node's availability changes. */
+  /**
+   * Records whether an outage has begun or ended, and dials the leader if it is not connected. Call this every second,
+   * and whenever the leader, a connection or the availability of the node changes.
+   */
   update(): void {
     const leader = this.#group.log.leader();
     const isDown = !this.#isAvailable() || !this.#group.ensureLeaderConnected();

@@ -80,7 +80,7 @@ export class Positions {
     return this.#table.size;
   }
 
-  /** Returns the final positions of all departed origins. "Last" refers to each origin's last position. */
+  /** Returns the final positions that are still remembered for departed origins. */
   last(): IterableIterator<[origin: string, last: FinalPosition]> {
     return this.#finalPositions.entries();
   }
@@ -134,7 +134,10 @@ export class Positions {
     if (this.#find(origin) !== undefined && !this.hasSeen(origin, dot)) this.get(origin).hasOutOfSequence = true;
   }
 
-  /** Notes that a record was merged without its update: from a full state, with a lease, or from the second tier. */
+  /**
+   * Notes that a record was merged ahead of its origin's position. This happens if the record arrives outside the
+   * sequence of updates: in a full state, in the reply to a lease request, or from the second tier.
+   */
   noteAhead(origin: string, dot: number): void {
     if (this.hasSeen(origin, dot)) return;
     const fits = this.#outOfSequenceDots.size < this.#maxOrigins || this.#outOfSequenceDots.has(origin);
@@ -142,7 +145,10 @@ export class Positions {
     if (dot > (this.#outOfSequenceDots.get(name) ?? 0)) this.#outOfSequenceDots.set(name, dot);
   }
 
-  /** For each origin, the highest dot of the merged records that its position does not count yet. */
+  /**
+   * Returns, for each origin, the highest dot of the merged records that its position does not count yet. Calls
+   * `pruneAhead` first.
+   */
   ahead(): ReadonlyMap<string, number> {
     this.pruneAhead();
     return this.#outOfSequenceDots;

@@ -29,7 +29,7 @@ export async function openTrackingFeed(source: Source, address: string, changes:
     wire.close();
     return reply;
   }
-  // Changes made before this connection was opened are not reported, so a full pass is needed.
+  // Changes made before this connection was opened are not reported, so all keys in the source must be scanned.
   changes.needsPass = true;
   // Ping regularly, because proxies close idle connections. Failures are ignored here and surface in `catchUp`.
   const timer = setInterval(() => wire.send([['PING']]).catch(() => {}), pingMs);

@@ -110,6 +110,10 @@ export class StoreAccess {
       logger.warn({}, `this node cannot use ${chain.archive.url}, so it transferred leadership to ${successor.name}`);
   }
 
+  /**
+   * If the leader has lost access to the object store, uploads in its place and tests the access of this follower.
+   * Announces `reachable` if that succeeds, so that the leader can choose this node as its successor.
+   */
   async #checkAsFollower(): Promise<void> {
     const { group, localNode, clock } = this.#context;
     const shouldTestAccess = group.requests.state === 'open' && this.#hasLeaderLostAccess;
