@@ -123,7 +123,7 @@ export class EntryBuffer {
     while (this.#blocks[0] && this.#blocks[0].lastIndex <= index) this.#dropFirst();
   }
 
-  /** Drops entries that are older than this log time. Only whole blocks are dropped, so some may remain. */
+  /** Drops the blocks whose entries are all older than this log time. The newest block is always kept. */
   dropBefore(stampMs: number): void {
     while (this.#blocks.length > 1 && this.#blocks[0]!.lastStampMs < stampMs) this.#dropFirst();
   }

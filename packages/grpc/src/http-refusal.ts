@@ -41,7 +41,10 @@ export function wrongContentType(type: string): HttpResponse {
 /** How much of the request body is read and discarded before the response is sent anyway. */
 const maxDroppedBytes = 16 * 1_048_576;
 
-/** Rejects a non-gRPC request. Waits for the whole request first, because it may still turn out to be malformed. */
+/**
+ * Rejects a non-gRPC request. It first waits for the end of the request, which may still turn out to be malformed, but
+ * responds early if the body exceeds `maxDroppedBytes`.
+ */
 export class HttpRefusal implements StreamOwner {
   readonly #host: CallHost;
   readonly #stream: Stream<StreamOwner>;

@@ -59,7 +59,8 @@ export async function createRunningNode({ options, codec, tags, onEvent, query }
   const transport = new Transport({
     keyring,
     label,
-    // Only requests carry the label, so a labeled response is framed like a request.
+    // Normally, only requests carry the label. With `labelsAnswers`, responses carry it too, so they are framed like
+    // requests.
     responsePart: labelsAnswers ? 'request' : 'response',
     compress,
     clock,

@@ -1,6 +1,6 @@
 /**
  * Limits long-lived client resources, such as subscriptions. A client may hold at most as much as remains free. A
- * single client can therefore use half of the limit, and there is always room for a new client.
+ * single client can therefore use at most half of the limit, which leaves room for other clients.
  */
 export class FairLimit {
   readonly maxBytes: number;

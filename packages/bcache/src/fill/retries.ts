@@ -17,7 +17,10 @@ interface Failure {
   readonly untilMs: number;
 }
 
-/** The first retry delay, capped at an eighth of the grace period. The delay doubles after each failure. */
+/**
+ * The first retry delay, which doubles after each failure. If the value has a grace period, the first delay is at most
+ * an eighth of that period.
+ */
 const firstDelayMs = 1_000;
 const maxDelayMs = 60_000;
 const postponeDelayMs = 1_000;
@@ -25,7 +28,7 @@ const maxTrackedKeys = 10_000;
 
 export interface RetriesOptions {
   readonly clock: Clock;
-  /** The current value of a key, fresh or expired. */
+  /** Returns the stamp and grace period of a key's current value. Despite the name, the value may still be fresh. */
   readonly expiredOf: (space: string, key: string) => RefreshTarget;
 }
 

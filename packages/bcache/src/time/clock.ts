@@ -21,6 +21,8 @@ export type ReadTime = (deadlineMs?: number) => number;
  * Returns a cached monotonic clock for reads. Reading the system clock costs as much as the rest of a hit, so its
  * result is reused for up to a millisecond, or for a few reads if the event loop is blocked. Test clocks and fake
  * timers are never cached, because their time can advance within a turn.
+ *
+ * `now` returns the time. `set` updates the cached time with a reading that the caller already has.
  */
 export function createCachedClock(clock: Clock): { now: ReadTime; set: (nowMs: number) => void } {
   if (!isSystemClock(clock)) return { now: () => clock.monotonicMs(), set: () => {} };

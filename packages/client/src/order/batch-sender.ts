@@ -15,8 +15,9 @@ const reducedSizePeriodMs = 60_000;
 const reducedBatchBytes = 1_000_000;
 
 /**
- * Sends a batch as one request, which the cluster applies at most once, and gives each call its own result. After a
- * rejection, it tells the scheduler to send smaller batches (`maxBytes`) or none (`isSupported`) for a while.
+ * Sends a batch as one request, and gives each call (a member of the batch) its own result. The request is `stamped`
+ * with a session and a sequence number, so the cluster applies it at most once. After a rejection, `maxBytes` and
+ * `isSupported` tell the caller to send smaller batches, or no batches, for a while.
  */
 export class BatchSender {
   readonly #caller: Caller;

@@ -42,9 +42,9 @@ const maxRounds = 64;
 const maxContext = 2 ** 52;
 
 /**
- * Linearizable reads without a log entry. (Thesis §6.4) All reads of one turn of the event loop share one round. A read
- * never joins a round that started before it. Each round has a new number, so that a response to an earlier round, from
- * another leader or another term is ignored.
+ * Serves linearizable reads without a log entry (Thesis §6.4). All reads of one turn of the event loop share one round.
+ * A read never joins a round that started before it. Each round has a new number, so a late response to an abandoned
+ * round is ignored, including a response from an earlier leader or term.
  */
 export class ReadBarriers {
   readonly #options: ReadBarriersOptions;

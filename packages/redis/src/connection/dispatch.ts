@@ -15,8 +15,8 @@ import { addToTransaction, failTransaction } from './transaction-queue.js';
 import { canQueueExec, transactionStep } from './transactions.js';
 
 /**
- * Whether a command may be admitted while earlier ones are pending. That is allowed only if admitting the command has
- * no side effects, which could overtake the earlier commands.
+ * Whether a command may be admitted while earlier commands are pending. Admitting the command must have no side
+ * effects, because those effects could overtake the earlier commands.
  */
 export function mayFollow(command: RespCommand | undefined, client: RespClient): boolean {
   const { transaction, server } = client;
@@ -42,9 +42,11 @@ function isRefused(command: RespCommand, args: Arguments, client: RespClient, re
 }
 
 /**
- * Admits a command. Returns a reply if it has run or was queued for EXEC, a promise if it is running, or else its step.
- * `refusal` says what to reject after a failure earlier in the pipeline. `prefixedArgs` comes from `withStoredKeys`,
- * if already computed. Throws a `RespError` or a `DcacheError`.
+ * Admits a command. Returns a reply if the command has run or was queued for EXEC, and a promise if it is running.
+ * Otherwise, returns a `Step`, which describes the work that the caller must schedule.
+ *
+ * `refusal` says what to reject after a failure earlier in the pipeline. `prefixedArgs` is the result of
+ * `withStoredKeys`, if the caller already has it. Throws a `RespError` or a `DcacheError`.
  */
 export function dispatch(
   command: RespCommand | undefined,

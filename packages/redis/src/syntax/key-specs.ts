@@ -2,7 +2,10 @@ import { RespMap, type RespReply, RespSet, RespSimple } from '@dcache/protocol/c
 import { keywordOf, textOf } from './arguments.js';
 import type { Arguments, CommandSpec } from './command-spec.js';
 
-/** Locates the first key: at a fixed position, or after a keyword that is searched for starting at `from`. */
+/**
+ * Locates the first key, or the count that precedes the keys. It is at a fixed position, or after a keyword that is
+ * searched for starting at `from`. `unknown` means that neither form can describe the position, as in SORT.
+ */
 type FirstKey = number | readonly [keyword: string, from: number] | 'unknown';
 
 interface Range {

@@ -302,7 +302,10 @@ export class SerfCore {
     this.#leaving.start();
   }
 
-  /** Restores the clocks from a snapshot, before the first join. Older events and queries are not delivered again. */
+  /**
+   * Restores the clocks from a snapshot. Call it before the first join. Events and queries up to the saved times are
+   * not delivered again.
+   */
   restore(times: ClockTimes): void {
     this.#intents.clock.witness(times.member);
     this.#events.clock.witness(times.event);

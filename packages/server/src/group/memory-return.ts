@@ -16,10 +16,10 @@ const compactingPoll = 10;
  */
 export class MemoryReturn {
   readonly #collect: (compacts?: boolean) => void;
-  /** The store's peak size since the last collection. */
+  /** The store's peak size since shrinkage was last detected. */
   #peakBytes = 0;
   #lastBytes = 0;
-  /** The log's peak size since the last collection. */
+  /** The log's peak size since shrinkage was last detected. */
   #peakLogBytes = 0;
   #lastLogBytes = 0;
   /** The number of polls since the store shrank. Infinite if it has never shrunk. */

@@ -79,8 +79,11 @@ const noWrites: readonly WaitingWrite[] = [];
 
 /**
  * Forwards the writes of this node's clients to the leader. All writes of one event loop turn are sent together, in
- * frames of at most 1 MiB. Every write settles: with its reply, with a `NotAppendedError` if the leader certainly did
- * not accept it, or with `unknown-outcome`.
+ * batches that `maxBatchBytes` limits.
+ *
+ * Every write settles. It fails with a `NotAppendedError` if it can be retried on another leader because it was not
+ * accepted, with `busy` if the send queue is full, and with `unknown-outcome` if no response arrives. Otherwise, it
+ * gets the leader's reply or error, or the error from encoding it.
  */
 export class Forwarder {
   readonly #sender: FrameSender;

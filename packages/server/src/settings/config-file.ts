@@ -260,7 +260,10 @@ function checkNumberLiteral(literal: string | undefined, key: string, value: num
   throw new TypeError(`--conf ${path}: ${key} ${problem}; put the value in quotes`);
 }
 
-/** Rejects lines without `=`, which the INI parser would accept as keys. Other programs' sections are not checked. */
+/**
+ * Rejects repeated settings, and lines without `=`, which the INI parser would accept as keys. Other programs' sections
+ * are not checked.
+ */
 function validateIni(text: string, parsed: Record<string, unknown>): Record<string, unknown> {
   const hasDcacheSection = Object.hasOwn(parsed, 'dcache');
   let isInCheckedSection = !hasDcacheSection;

@@ -26,13 +26,14 @@ export const Queue = { main: 0, small: 1 } as const;
 export type Queue = (typeof Queue)[keyof typeof Queue];
 
 /**
- * A row of 20 bytes for each entry (`entry-row.ts`): the position of its record, its revision, and its neighbours in
- * the eviction queue. Rows are addressed by id. Ids start at 1, are local to this store, and are reused. 0 means none.
+ * Stores a row of 20 bytes for each entry (`entry-row.ts`): the position of its record, its revision, and its neighbors
+ * in the eviction queue. Rows are addressed by id. Ids start at 1, are local to this store, and are reused. 0 means
+ * none.
  *
- * The queues are doubly linked lists from the oldest to the newest entry. Their order and the bits are replicated
- * state. `digest` has a term for each entry, with its revision, the revision of the next newer entry, and its bits, so
- * it determines the order. Each change of a link, a bit or a revision removes the terms that depend on it, and adds the
- * new ones.
+ * The queues are doubly linked lists from the oldest to the newest entry. Their order and the state bits are
+ * replicated, so `digest` must reflect them. The digest is a sum with one term for each entry, which hashes its
+ * revision, the revision of the next newer entry, and its `HASHED_BITS`. Each change of a link, a bit or a revision
+ * subtracts the terms that depend on it, and adds the new terms.
  */
 export class Entries {
   readonly digest: Digest = new Digest();

@@ -119,7 +119,10 @@ export class StateReceiver {
   /** Whether this transfer only supplements an earlier, partial state (`top-up.ts`). */
   readonly isTopUp: boolean;
   hasHashedTombstones = false;
-  /** The sender's guarantee that its records are current, if it gave one (`certainty.ts`). */
+  /**
+   * Looks up the updates that this node has seen but the sender had not, so that a merge can tell whether a record is
+   * current (`certainty.ts`).
+   */
   voucher: Voucher | undefined;
   /** How many more keys than this node the sender had when the transfer began. */
   surplus = 0;

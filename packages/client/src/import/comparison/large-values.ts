@@ -57,6 +57,7 @@ class Pager {
     this.pageSize = Math.ceil((pageBytes * Math.max(1, items)) / bytes);
   }
 
+  /** Sends a command and returns its reply as a list. An error reply is stored in `error` if it is the first one. */
   async call(...args: RequestArguments): Promise<Row> {
     const reply = await this.#send(args);
     if (reply instanceof ServerError) this.error ??= reply;

@@ -31,7 +31,8 @@ redis.breakpoint()    Stops before the next line.`;
 const commandNames = 'step next continue list whole print break trace eval redis maxlen abort help'.split(' ');
 
 /**
- * Interprets a debugger command. If the script need not run, writes the reply to `output` and returns undefined.
+ * Interprets a debugger command. Returns `abort`, or the goal for the next run of the script: `step`, `continue`, or a
+ * request such as printing a variable. If the script need not run, writes the reply to `output` and returns undefined.
  * `currentLine` is the line at which the script is paused.
  */
 export function interpret(
