@@ -173,8 +173,8 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   }
 
   /**
-   * Attaches the node to a caller of `embedRedis`, replacing the caller from before a reload. Rejects if the thread
-   * exits before it is ready.
+   * Attaches the node to a caller of `embedRedis`. This replaces the caller from before a reload, and removes all event
+   * listeners. Resolves when the node is ready, and rejects if the thread exits first.
    */
   adopt(logger: Logger, credentials: EmbeddedOptions['backupCredentials']): Promise<void> {
     this.removeAllListeners();

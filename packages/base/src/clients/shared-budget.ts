@@ -296,7 +296,7 @@ export class Share {
     for (const { settle } of this.#pendingReservations.splice(0)) settle(false);
   }
 
-  /** Grants the first waiting request. Only `SharedBudget` calls this method and `evict`. */
+  /** Grants the oldest pending reservation. Only `SharedBudget` calls this method and `evict`. */
   admit(): void {
     const next = this.#pendingReservations.shift();
     if (!next) return;

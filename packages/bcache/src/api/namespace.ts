@@ -160,7 +160,7 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     return new Map(uniqueKeys.flatMap((key) => (values.has(key) ? [[key, values.get(key)!]] : [])));
   }
 
-  /** Like `getOrSet`, but accepts a TTL instead of options. */
+  /** Like `getOrSet`, but accepts only a TTL as its third argument. */
   getWithFiller(key: string, filler: SureFiller<V>, ttl?: Duration): Promise<V>;
   getWithFiller(key: string, filler: Filler<V>, ttl?: Duration): Promise<V | undefined>;
   getWithFiller(key: string, filler: Filler<V>, ttl?: Duration): Promise<V | undefined> {

@@ -182,7 +182,7 @@ export class Coordinator {
 
   /**
    * Processes a message. After `close`, requests are rejected immediately, so that no other node waits until this node
-   * has left.
+   * has left. A resent write that was already applied is still confirmed.
    */
   step(from: string, message: UpdateMessage): void {
     if (this.#isClosed) {

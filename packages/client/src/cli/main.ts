@@ -118,6 +118,7 @@ function needsNode(action: Action): boolean {
   return !['completion', 'backup-list', 'backup-check'].includes(action.kind);
 }
 
+/** Reads the token and TLS files, and validates the addresses and TLS options. Throws an `ArgumentError`. */
 function clusterSettings(connection: Connection, signal: AbortSignal): ClusterSettings {
   const { addresses, timeoutMs, isJson } = connection;
   const { token, tls } = readCredentials(connection);

@@ -10,10 +10,14 @@ interface Deletion {
   readonly requests: Set<Promise<unknown>>;
   /** The number of keys deleted so far. */
   count: number;
+  /** Set if the scan or a request has failed. The deletion then stops, and `run` rejects with this error. */
   error?: unknown;
 }
 
-/** Queues the deletion of keys behind the earlier calls on them. Resolves with the number of keys that existed. */
+/**
+ * Queues the deletion of the keys in `names` behind the earlier calls on those keys. Resolves with the number of keys
+ * that existed.
+ */
 type Remove = (names: readonly string[], options: TracedOptions) => Promise<number>;
 
 /** Makes each `deletePrefix` take effect before the client's later calls, without making them wait for its scan. */

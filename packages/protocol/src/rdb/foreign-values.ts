@@ -26,7 +26,10 @@ function skipFields(reader: PayloadReader): void {
   }
 }
 
-/** Skips the key metadata of modules (Redis 8.6): count | count x (class:4 bytes | fields) */
+/**
+ * Skips the key metadata of modules (Redis 8.6). It consists of a count, followed by a 4-byte class and a list of
+ * fields for each item.
+ */
 export function skipKeyMetadata(reader: PayloadReader): void {
   reader.many(() => {
     reader.take(4);
@@ -34,7 +37,10 @@ export function skipKeyMetadata(reader: PayloadReader): void {
   });
 }
 
-/** Skips an array element (Redis 8.8): index | kind | 8 bytes for the kinds 1 and 2, else a string */
+/**
+ * Skips an array element (Redis 8.8). It consists of an index, a kind and a value. The value is 8 bytes for kinds 1 and
+ * 2, and a string otherwise.
+ */
 export function skipArrayElement(reader: PayloadReader): void {
   reader.wideLength();
   const kind = reader.length();

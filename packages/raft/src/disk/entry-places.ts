@@ -9,7 +9,7 @@ export interface EntryLocation {
   readonly term: number;
   /** Sequence number of its segment; 0 until it is written. */
   readonly segment: number;
-  /** Offset of its record in this file, in bytes. */
+  /** Offset of its record in the segment file, in bytes. */
   readonly position: number;
   readonly length: number;
 }

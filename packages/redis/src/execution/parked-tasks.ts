@@ -55,6 +55,7 @@ export class ParkedTasks {
     return this.#tasksByKey.get(name);
   }
 
+  /** Parks a task until one of the keys in `plan` changes, and stores the plan in the task. */
   add(queuedTask: QueuedTask, plan: WaitPlan): void {
     queuedTask.plan = plan;
     queuedTask.isParked = true;
@@ -80,7 +81,7 @@ export class ParkedTasks {
     this.#stopListening = undefined;
   }
 
-  /** Marks keys whose blocked tasks the next batch should try to serve. */
+  /** Marks keys whose blocked tasks the next batch should try to serve. Calls `onReady` if any key is ready. */
   markReady(names: Iterable<string>): void {
     for (const name of names) if (this.#tasksByKey.has(name)) this.#readyKeys.add(name);
     if (this.hasReady) this.#onReady();

@@ -79,6 +79,7 @@ function defineFcall(getTable: GetCommandTable, { isReadOnly }: { isReadOnly: bo
   return isReadOnly ? { ...spec, read: run } : { ...spec, change: run, declaresNoWrites };
 }
 
+/** Whether the function that FCALL names has the `no-writes` flag, according to this node's store. */
 function declaresNoWrites([, name]: Arguments, server: RespServer): boolean {
   if (!server.hasCache) return false;
   const found = server.scripts.libraries(server.cache.store.get(librariesKey)?.value).find(textOf(name!));

@@ -32,7 +32,9 @@ function reap({ roster, timers, coordinates }: UpkeepSetup): void {
 }
 
 /**
- * Contacts a random failed member, more often if many have failed. It may have restarted without knowing any member.
+ * Contacts a random failed member, which may have restarted without knowing any other member. The probability of an
+ * attempt is the ratio of failed to live members, so that the cluster as a whole tries each failed member about once
+ * per interval.
  */
 function reconnect({ roster, random, effects, isLeaving }: UpkeepSetup): void {
   if (isLeaving()) return;

@@ -102,7 +102,7 @@ export class ClientApis {
 
   /**
    * Asks clients to reconnect elsewhere: gRPC clients by GOAWAY, HTTP clients by `Connection: close` in the next
-   * response.
+   * response. Also ends all watches, and calls `close` on the Redis server.
    */
   leave(): void {
     this.#isLeaving = true;

@@ -26,7 +26,7 @@ export class PeriodicTasks implements Pick<Clock, 'every'> {
     });
   }
 
-  /** Registers a task and returns a function that removes it. All tasks must use the same interval. */
+  /** Registers a task and returns a function that removes it. `requestedMs` must equal `intervalMs`. */
   every(requestedMs: number, task: () => void): () => void {
     assert(requestedMs === intervalMs, `the task interval must be ${intervalMs} ms, got ${requestedMs}`);
     if (this.#tasks.push(task) === 1) this.#pulse.start();

@@ -19,6 +19,7 @@ export interface VoterView {
 export function hasDeadVoter(view: VoterView): boolean {
   const { selfId, leader, confState, gossip } = view;
   const memberOf = (id: number): GossipMember | undefined => gossip.find(({ raftId }) => raftId === id);
+  // This node counts as a spare if it is a learner that could be promoted to voter.
   const spareCount = confState.learners.includes(selfId) && memberOf(selfId)?.mayVote ? 1 : 0;
   const running = runningVoters(view).length;
   return canSurviveMore(confState.voters.length, running, spareCount, memberOf(leader)?.voterLimit ?? 1);
@@ -36,6 +37,7 @@ export function isVoteNeeded(view: VoterView): boolean {
     id === selfId || gossip.some((member) => member.raftId === id && member.isStopping);
   const running = runningVoters(view);
   if (!voters.includes(selfId) || 2 * running.length <= voters.length || running.every(isStopping)) return false;
+  // Count the other voters that would still run after this node stops. Stopping voters with higher IDs stop later.
   const remainingCount = running.filter((id) => id > selfId || !isStopping(id)).length;
   // Wait only if another voter is down or stops first, and the voters that remain would not be a majority.
   return remainingCount + 1 < voters.length && 2 * remainingCount <= voters.length;

@@ -51,7 +51,10 @@ export class Spaces {
     return space;
   }
 
-  /** Returns `space`, or its replacement if it has been freed. */
+  /**
+   * Returns `space` if it has not been freed. Otherwise, returns the current namespace of the same name, creating it if
+   * necessary, and copies the mode and budget of `space` to it.
+   */
   present(space: Space): Space {
     if (!space.isFreed) return space;
     const replacement = this.get(space.name);
