@@ -39,8 +39,8 @@ export class SocketWriter {
   }
 
   /**
-   * Writes queued parts until the socket buffers `maxBytes`, and returns whether it accepts more. Call this when the
-   * socket has drained.
+   * Writes queued parts until the socket buffers `maxBytes`. Returns true if the queue is empty and the socket accepts
+   * more data. Call this when the socket has drained.
    */
   flush(maxBytes: number = maxBufferedBytes): boolean {
     let canWrite = !this.#socket.writableNeedDrain;

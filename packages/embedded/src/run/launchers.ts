@@ -54,7 +54,10 @@ export interface OuterLauncher {
   readonly waitsForUs: boolean;
 }
 
-/** Returns this process's launcher, if it swallows the SIGTERM from a supervisor or container runtime. */
+/**
+ * Returns the launcher that started this process, if that launcher would not forward a SIGTERM from a supervisor or
+ * container runtime. Otherwise, returns undefined.
+ */
 export function outerLauncher(): OuterLauncher | undefined {
   const shell = processWithId(process.ppid);
   if (!shell || !isPlainShell(shell, 'SIGTERM') || hasSignal(shell.ignored ?? 0, 'SIGTERM')) return undefined;

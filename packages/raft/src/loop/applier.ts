@@ -89,7 +89,10 @@ export class Applier<Reply> {
     this.#queue.push(message);
   }
 
-  /** Applies entries for `sliceMs`. Returns the completed messages, and the size of the applied data in bytes. */
+  /**
+   * Applies entries for about `sliceMs`. Returns early when it first reaches an entry of at least `ownTurnBytes`, which
+   * the next call applies. Returns the completed messages, and the size of the applied data in bytes.
+   */
   run(): { readonly done: readonly Message[]; readonly bytes: number } {
     const { clock, sliceMs } = this.#options;
     const startMs = clock.monotonicMs();

@@ -270,7 +270,10 @@ function readCollections(step: Step): Promise<RespReply> {
 const incrementalStrategy: ReadStrategy<Steps> = (command, { args, database }, entries) =>
   command.runInSteps!(args, entries, database);
 
-/** Runs a command incrementally. Each step sees the current entries, so the reply may reflect concurrent changes. */
+/**
+ * Runs a command incrementally, by resuming its generator over several event loop turns. Each turn sees the current
+ * entries, so the reply may reflect concurrent changes.
+ */
 function readInSteps(step: Step): Promise<RespReply> {
   const { server } = step.owner.client;
   const memory = step.openReplyMemory();

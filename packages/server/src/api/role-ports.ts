@@ -46,7 +46,7 @@ export class RolePorts {
   }
 }
 
-/** The configured ports that a node binds after its main port. */
+/** Returns the ports that a node binds after its main port. An element is undefined if that port is not configured. */
 export function secondaryPortsOf(settings: ResolvedOptions): (number | undefined)[] {
   return [settings.serfAddress.port, settings.serfRpc?.port, ...redisPorts.map(({ option }) => settings[option])];
 }

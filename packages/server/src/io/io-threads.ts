@@ -68,8 +68,8 @@ export class IoThreads implements ClientPort {
   }
 
   /**
-   * Binds the address in each thread. Binding a shared port succeeds even if another process uses it, so this first
-   * binds the port exclusively to detect that conflict.
+   * Starts any threads that are not running, and binds the address in each thread. Binding a shared port succeeds even
+   * if another process uses it, so this first binds the port exclusively to detect that conflict.
    */
   async listen(host: string, port: number): Promise<{ readonly port: number }> {
     const probe = new Mux({ routes: [] });
@@ -98,6 +98,7 @@ export class IoThreads implements ClientPort {
     this.#broadcast('stop listening');
   }
 
+  /** The number of client connections in the I/O threads, as of their latest reports. */
   get connections(): number {
     return [...this.#reports.values()].reduce((sum, { connections }) => sum + connections, 0);
   }

@@ -84,7 +84,10 @@ export async function negotiateBootstrap(node: BootstrapCandidate): Promise<bool
   }
 }
 
-/** Searches the `join` addresses, and returns whether another node responded in time. */
+/**
+ * Searches the `join` addresses, and returns whether another node responded in time. Returns false early if this node
+ * is stopping or no node can be running at those addresses.
+ */
 async function searchForPeers(node: BootstrapCandidate): Promise<boolean> {
   const deadlineMs = node.clock.monotonicMs() + searchTimeoutMs;
   for (;;) {

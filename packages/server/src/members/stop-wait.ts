@@ -4,7 +4,7 @@ import type { LocalNode } from './local-node.js';
 import type { Membership } from './membership.js';
 import { isVoteNeeded } from './standing.js';
 
-/** Polling interval. */
+/** Interval at which a stopping node checks whether the cluster still needs its vote. */
 const pollIntervalMs = 250;
 
 /**

@@ -98,6 +98,7 @@ export function expiryRange(counter: Counter): { readonly firstMs: number; reado
   return { firstMs: finiteOrZero(Math.min(...expiryTimes)), lastMs: finiteOrZero(Math.max(...expiryTimes)) };
 }
 
+/** Whether `part` replaces `existingPart`, which is another version of the same part, in a merge. */
 function isLater(part: Part, existingPart: Part): boolean {
   if (part.changed !== existingPart.changed) return part.changed > existingPart.changed;
   // For a number stored with `set`, each node derives the expiry time from its own clocks. The earliest one wins.

@@ -115,6 +115,7 @@ export class RedisTarget extends Target {
       }
   }
 
+  /** Counts the keys in the exported databases. `permanent` counts only the keys without a TTL. */
   async size(kind: 'all' | 'permanent' = 'all'): Promise<number> {
     let keys = 0;
     for (const database of this.databases) keys += await this.sizeOf(database);
@@ -169,7 +170,10 @@ export class RedisTarget extends Target {
     this.#shards.close();
   }
 
-  /** Adds a database to the export. With `--follow`, the source can start using a database after the initial checks. */
+  /**
+   * Adds a database to the export. With `--follow`, the source can start using a database after the initial checks.
+   * Rejects if the target already has keys in that database, unless `--merge` is set.
+   */
   async #claimDatabase(database: number): Promise<void> {
     if (!this.databases.has(database) && !this.isMerging && (await this.sizeOf(database)) > 0)
       throw new ClientError(
