@@ -62,7 +62,10 @@ export class BackupKeys {
     return this.#keys.find((key) => key?.id === id);
   }
 
-  /** Explains how to read an object whose key is missing. An undefined `id` means that the object is unencrypted. */
+  /**
+   * Explains how to read an object whose key is missing. The text starts with "is", so the caller must put the object's
+   * name before it. An undefined `id` means that the object is unencrypted.
+   */
   adviceFor(id: string | undefined): string {
     if (id === undefined)
       return `is not encrypted; to read it, add the word none to ${this.#option}, before the key. To start encrypting, move the key to the front once all instances have it`;

@@ -104,6 +104,7 @@ export class HostedNode {
     });
   }
 
+  /** Runs any query except `events`, and returns its text. `#readQuery` sends that text as a JSON string. */
   async #handleQuery(query: string | undefined, args: readonly string[]): Promise<string> {
     switch (query) {
       case 'status':

@@ -117,7 +117,8 @@ export class RelayedCall {
   }
 
   /**
-   * Waits until `bytes` are reserved for a postponed response, and runs the handler again. Otherwise, fails the call.
+   * Waits until `bytes` are reserved for a postponed response, and runs the handler again. Fails the call if the memory
+   * cannot be reserved.
    */
   async #retryWhenAdmitted(call: UnaryCall | StreamCall, bytes: number): Promise<void> {
     const isReserved = await this.#responseShare?.wait(bytes - this.#responseShare.bytes);

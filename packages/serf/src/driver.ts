@@ -19,7 +19,10 @@ export interface DriverSetup extends PacketOptions {
   readonly transport: Transport;
   /** Undefined if this member's address was configured explicitly. */
   readonly addressSelector: AddressSelector | undefined;
-  /** Decides whether a node belongs to this pool. If undefined, every node is accepted. */
+  /**
+   * Decides whether a node belongs to this pool, which is the group of members that gossip with each other. If
+   * undefined, every node is accepted.
+   */
   readonly poolRule: PoolRule | undefined;
   readonly clock: Clock;
   readonly logger: Logger;

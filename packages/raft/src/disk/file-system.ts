@@ -103,7 +103,8 @@ const lockCheckValidMs = 10;
  */
 const responsiveMs = 20;
 /**
- * How long a deferred sync waits for Node's thread pool. This leaves most of the sync's one-second budget for the disk.
+ * How long a deferred sync waits for Node's thread pool. A sync is deferred if its writes were already acknowledged.
+ * This limit leaves most of the sync's one-second budget for the disk.
  */
 const poolWaitMs = 100;
 

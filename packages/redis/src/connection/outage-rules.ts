@@ -27,7 +27,10 @@ export function isTransientError(error: RespError, { outage, isolation }: RespSe
   return kind !== 'normal' || !error.message.startsWith('LOADING');
 }
 
-/** Whether the client can resend these commands without applying a write twice. The first command has failed. */
+/**
+ * Whether the client can resend the commands in `unanswered` without applying a write twice. These are the commands
+ * whose replies have not been sent, and the first of them has failed.
+ */
 export function mayBeRepeated(unanswered: readonly Slot[], hasRunningSteps: boolean): boolean {
   // A slot that is not a step does not record its command. If the outage rejected it, assume that it was a write.
   const isWrite = (slot: Slot): boolean => (slot instanceof Step ? mayWrite(slot) : slot.reply instanceof OutageError);

@@ -21,8 +21,8 @@ export function encodeMessage(message: SwimMessage): Uint8Array {
 }
 
 /**
- * Decodes a message of a packet, which must not be a compound or compressed. Copies what is needed to pass the message
- * on, so the packet can be reused. Throws a `WireError` for an invalid or unknown message.
+ * Decodes one message from a packet. It must not be a compound or compressed message. Copies what is needed to pass the
+ * message on, so the packet can be reused. Throws a `WireError` for an invalid or unknown message.
  */
 export function decodeMessage(bytes: Uint8Array): SwimMessage {
   if (bytes[0] !== MessageType.user) return decodeSwim(bytes);

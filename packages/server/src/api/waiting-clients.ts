@@ -1,7 +1,10 @@
 import type { Socket } from 'node:net';
 import type { Clock } from '@dcache/base';
 
-/** Maximum number of held connections. Further connections are served, and their commands fail. */
+/**
+ * Once this many connections are held, new connections are served, and their commands fail. The limit does not apply
+ * while there is no node to serve them.
+ */
 const maxWaiting = 1_024;
 
 /**

@@ -125,7 +125,10 @@ export class RequestGate implements CommandHandler {
     while (isBusy() && clock.monotonicMs() < deadlineMs) await pause(clock, pollIntervalMs);
   }
 
-  /** Throws a `DcacheError` while requests are rejected or held. A caller that can wait uses `admit` instead. */
+  /**
+   * Calls `onRequest`, and then throws a `DcacheError` if requests are being rejected or held. A caller that can wait
+   * uses `admit` instead.
+   */
   check(): void {
     if (this.tryAdmit()) return;
     if (this.#state === 'closed') throw new DcacheError('stopping', this.#closeReason!);

@@ -350,6 +350,10 @@ function endpointOf(address: Address | undefined): string | undefined {
   return address && formatAddress(address.host, address.port);
 }
 
+/**
+ * Sends a frame. Returns `busy` if the queue is full or the frame is too large, and `no-link` if the connection is
+ * closed.
+ */
 function sendOn(connection: PeerConnection, kind: number, payload: Uint8Array): 'sent' | 'busy' | 'no-link' {
   try {
     connection.sendApplicationFrame(kind, payload);

@@ -22,6 +22,7 @@ export interface Write {
   readonly lossIfEmpty?: string;
 }
 
+/** A list of writes. Each write's `owner` is the key that it belongs to. */
 type Batch = { readonly owner: OutgoingKey; readonly write: Write }[];
 
 const maxBatchCommands = 1_000;
@@ -104,7 +105,8 @@ export class Batches {
     const isPermanent = ({ owner }: Batch[number]): boolean =>
       owner.expiresAtMs === 0 && owner.isCounted && !owner.hasFailed;
     const sample = batch.findLast(isPermanent);
-    // Test one key first. A `PTTL` of -1 means that it has no TTL, so there is no default.
+    // Stop if the batch has no key without a TTL. Otherwise, test one such key first: a `PTTL` of -1 means that the
+    // cluster has no default TTL.
     if (!sample) return;
     const [sampleTtlMs] = await this.#run(commandForEach([sample.owner], 'PTTL'));
     if (sampleTtlMs === -1) return;
