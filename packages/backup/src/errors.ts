@@ -38,7 +38,8 @@ export class NewerFormatError extends BackupError {
 }
 
 /**
- * No configured key decrypts an intact object. As with a newer format, a writer must assume that a successor wrote it.
+ * No configured key decrypts an intact object. This extends `NewerFormatError`, because in both cases a writer must
+ * assume that a successor wrote the object.
  */
 export class UnknownKeyError extends NewerFormatError {
   override readonly code: BackupErrorCode = 'unknown-key';

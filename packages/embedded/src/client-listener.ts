@@ -8,7 +8,8 @@ import type { TlsOptions } from './tls-options.js';
 /** The maximum number of connections that can be waiting for a node to become available. */
 const maxQueuedSockets = 1_024;
 /**
- * At this limit, remote connections are rejected, so that a leaking worker cannot exhaust this process's descriptors.
+ * At this limit, connections from other machines are rejected, so that a client that leaks connections cannot exhaust
+ * the file descriptors of this process. Local connections are still accepted.
  */
 const maxConnections = 10_000;
 const drainPollMs = 10;

@@ -1,7 +1,7 @@
 /**
- * A gRPC server with its own HTTP/2 implementation, optimized for many small calls. A call creates no HTTP/2 stream
- * object of Node.js, no header object, and does not pass through native code. Services and handlers have the same types
- * as in `@grpc/grpc-js`, so generated code, `grpc-health-check` and `@grpc/reflection` work with it.
+ * A gRPC server with its own HTTP/2 implementation, optimized for many small calls. A call needs no Node.js HTTP/2
+ * stream or header object, and does not pass through native code. Services and handlers have the same types as in
+ * `@grpc/grpc-js`, so generated code, `grpc-health-check` and `@grpc/reflection` work with it.
  *
  * ```ts
  * import { createServer } from 'node:net';

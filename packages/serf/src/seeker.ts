@@ -106,7 +106,10 @@ export class Seeker {
     }));
   }
 
-  /** Tries all addresses. Resolves when the first has responded, or with the errors of all addresses. Never rejects. */
+  /**
+   * Tries all addresses. Resolves with an empty list as soon as another member has been joined. Otherwise, resolves
+   * once every address has been tried, with the errors of those that failed. Never rejects.
+   */
   start(): Promise<readonly string[]> {
     return new Promise((resolve) => {
       this.#onJoined = () => resolve([]);

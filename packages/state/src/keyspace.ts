@@ -21,11 +21,14 @@ export interface Keyspace {
   put(key: Uint8Array, content: EntryContent): SetResult;
   /** Returns an expensive update's precomputed result, if there is one. */
   takePrepared(key: Uint8Array, update: ItemsUpdate): Prepared | undefined;
-  /** Reports a change. */
+  /** Reports a change. In `details`, `by` is the Redis event name, and `isTimed` says whether the write set a TTL. */
   emitChange(kind: ChangeKind, key: Uint8Array, revision: number, details?: Pick<Change, 'by' | 'isTimed'>): void;
 }
 
-/** The store methods that create collections not yet assigned to a key. */
+/**
+ * The store methods that create collections not yet assigned to a key. `combining` combines sets or sorted sets, and
+ * `parting` copies a range of a collection's items.
+ */
 export type DraftFactory = Pick<Store, 'newDraft' | 'combining' | 'parting'>;
 
 /** The store methods that do not enforce the memory limit. */

@@ -25,7 +25,10 @@ export interface QueuedCall {
   readonly bytes: number;
   /** The maximum number of calls in any batch that this call joins. Reduced when a server rejects a batch. */
   maxCalls: number;
-  /** Whether the call has already waited for earlier writes with unknown outcomes to be fenced off. See `Writer`. */
+  /**
+   * Whether the call has already waited until earlier writes with unknown outcomes can no longer be applied. See
+   * `Writer`.
+   */
   hasAwaitedFences?: boolean;
   resolve(result: unknown): void;
   reject(error: unknown): void;

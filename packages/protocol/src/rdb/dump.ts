@@ -32,7 +32,10 @@ const footerBytes = 2 + checksumBytes;
 /** Only RDB files have hash templates that several values share. */
 const noTemplates = new Map<number, never>();
 
-/** Verifies a DUMP payload and returns a reader for its body, or undefined if the checksum is wrong. */
+/**
+ * Opens a DUMP payload: verifies it, and returns a reader for its type and value. Returns undefined if the payload is
+ * too short or its checksum is wrong.
+ */
 export function opened(payload: Uint8Array): PayloadReader | undefined {
   if (payload.length <= footerBytes) return undefined;
   const bytes = new Uint8Array(payload.buffer, payload.byteOffset, payload.length);

@@ -23,8 +23,8 @@ export const emptyConfiguration: ConfState = {
 };
 
 /**
- * A new configuration, and the members that the change removed. Their progress is invalid, even if they were added
- * again.
+ * A new configuration, and the members that the change removed (`left`). The replication progress of those members is
+ * no longer valid, even if the same change added them again.
  */
 export interface ChangedConfiguration {
   readonly configuration: ConfState;

@@ -292,7 +292,7 @@ export class DiskStorage implements LogStorage {
     await this.#reset(metadata, hardState);
   }
 
-  /** Removes only entries that the snapshot on disk covers. */
+  /** Removes the entries up to `index`, but never those that the snapshot on disk does not cover. */
   compact(index: number): void {
     const last = Math.min(index, this.#snapshot?.index ?? 0, this.lastIndex());
     if (last < this.firstIndex()) return;

@@ -104,7 +104,10 @@ export class CatchUp {
     if (follower) follower.lastHeardAtMs = nowMs;
   }
 
-  /** Keeps tracking a follower that installed the snapshot but still has a backlog. Forgets any other follower. */
+  /**
+   * Ends the transfer to a follower. If it installed the snapshot but still has a backlog, it remains tracked until it
+   * catches up. Otherwise, entries are no longer retained for it.
+   */
   onTransferEnd(id: NodeId, isInstalled: boolean, nowMs: number): void {
     const follower = this.#followers.get(id);
     if (isInstalled) this.#recentInstalls.push({ id, atMs: nowMs });

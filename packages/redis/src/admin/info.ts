@@ -63,7 +63,10 @@ function ratio(bytes: number, total: number): string {
   return (total === 0 ? 1 : bytes / total).toFixed(2);
 }
 
-/** Returns a function for each INFO section, so that only the requested sections are built. */
+/**
+ * Gathers the data that several INFO sections share, and returns a function that builds each section. Building `Stats`
+ * also takes a traffic sample for the instantaneous rates.
+ */
 function sectionsOf(caller: Caller): Readonly<Record<string, () => Fields>> {
   const { server, database = 0 } = caller;
   const role = roleOf(caller);

@@ -5,8 +5,8 @@ import { Allowance } from '../node/allowance.js';
 import { keywordOf, parseCount, syntaxError } from '../syntax/arguments.js';
 
 /**
- * Maximum size of the dynamic programming table: enough for two 4 KiB values. Each cell takes two bytes, and blocks the
- * event loop for a few nanoseconds.
+ * Maximum size of the dynamic programming table: enough for two values of just under 4 KiB. Each cell takes two bytes,
+ * and blocks the event loop for a few nanoseconds.
  */
 const maxCells = 16_777_216;
 

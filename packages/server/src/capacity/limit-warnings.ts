@@ -43,7 +43,8 @@ export class LimitWarnings {
 
   /**
    * Warns if the limits from the log or a snapshot differ from this node's flags, once per set of limits. Only flags
-   * that were set explicitly (`asked`) are compared.
+   * that were set explicitly (`asked`) are compared. Nothing is compared with `followsOptions`, and the memory limit is
+   * not compared with `applyMaxBytes`.
    */
   checkFlags({ maxBytes, eviction }: Bounds): void {
     const { id, asked, applyMaxBytes } = this.#options;

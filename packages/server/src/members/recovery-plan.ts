@@ -63,7 +63,7 @@ export interface RecoveryView {
 
 export type RecoveryPlan =
   | {
-      /** The voters that have lost their log. */
+      /** The voters to exclude: they restarted without their log, stopped permanently, or were declared lost. */
       readonly lost: readonly NodeId[];
       /** Whether this node has every acknowledged write. */
       readonly keepsData: boolean;

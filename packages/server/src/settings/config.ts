@@ -21,9 +21,9 @@ export interface Configuration {
 }
 
 /**
- * Reads all settings from the command line, the environment (`DCACHE_…`, with the file in `DCACHE_CONF`) and the file,
- * in this order of priority. Throws a `TypeError` that describes an invalid setting and its source, or a
- * `CommanderError` after printing the help or a usage error.
+ * Reads all settings. The command line takes precedence over the environment (`DCACHE_…`), which takes precedence over
+ * the file that `--conf` or `DCACHE_CONF` names. Throws a `TypeError` that describes an invalid setting and its source,
+ * or a `CommanderError` after printing the help or a usage error.
  */
 export async function loadConfiguration(
   args: readonly string[],

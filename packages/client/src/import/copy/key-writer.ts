@@ -128,6 +128,9 @@ export class KeyWriter implements FileVisitor {
     else this.#drop('fault' in part ? `it cannot be read: ${part.fault}` : `it is ${part.foreign}`);
   }
 
+  /**
+   * Finishes the current key: writes its remaining items, sets a collection's TTL, and counts the key in the report.
+   */
   end(): void {
     const current = this.#current;
     if (current.isDropped || current.hasFailed) return;

@@ -127,7 +127,10 @@ export class DebugSession {
     return error ? replay.output.toReply(`<error> ${error.message}`) : replay.output.toReply();
   }
 
-  /** Replays the script, and adds any progress to the recording unless the run fails. */
+  /**
+   * Replays the script, and adds any progress to the recording unless the run fails. Marks the recording as outdated if
+   * another client has changed a key that the script used.
+   */
   async #replayAndRecord(goal: Goal): Promise<{ readonly replay: Replay; readonly error?: RespError }> {
     const target = this.#target!;
     const { recording } = target;

@@ -72,7 +72,10 @@ export class WriterLease {
     this.#leaseClock = new LeaseClock(clock, timing.tickMs);
   }
 
-  /** Whether the lease currently depends on the object store, which makes object store requests urgent. */
+  /**
+   * Whether the lease currently depends on the object store, which makes object store requests urgent. May catch up
+   * with the current term, like `checkRemainingMs`.
+   */
   checkNeedsStore(): boolean {
     return this.#probe !== undefined || this.checkRemainingMs() < this.#timing.leaseMs / 2;
   }
@@ -88,6 +91,7 @@ export class WriterLease {
     return this.#leaseClock.nowMs() - this.#leaseClock.steadyMs <= 2 * this.#timing.tickMs;
   }
 
+  /** Catches up with the current term, and returns whether the lease has ended. Always false on a follower. */
   checkExpired(): boolean {
     return this.checkRemainingMs() <= 0;
   }
