@@ -27,9 +27,9 @@ export interface HedgingOptions {
 }
 
 /**
- * Hedges requests: sends duplicates of a stalled request, and uses the first response. The S3 client retries only after
- * 15 idle seconds, by which time a new instance would consider this one dead. All requests are safe to repeat (see
- * `ObjectStorage.create`).
+ * Hedges requests: sends duplicates of a stalled request, and uses the first successful response. Only an error from
+ * the original request fails the call. The S3 client retries only after 15 idle seconds, by which time a new instance
+ * would consider this one dead. All requests are safe to repeat (see `ObjectStorage.create`).
  */
 export function withHedging(
   storage: ObjectStorage,

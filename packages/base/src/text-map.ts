@@ -79,7 +79,7 @@ export class TextMap<Value> {
     for (const key of this.#values.keys()) yield typeof key === 'string' ? key : key.text;
   }
 
-  /** Takes constant time, unlike the first step of `keys`. */
+  /** Returns the first key in insertion order. This takes constant time, unlike the first step of `keys`. */
   oldestKey(): string | undefined {
     const key = this.#values.oldestKey();
     return typeof key === 'object' ? key.text : key;

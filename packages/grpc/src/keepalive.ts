@@ -28,7 +28,11 @@ export class KeepaliveWatch {
     this.#pingAfter = pingAfter;
   }
 
-  /** Called once per tick, with the total bytes received and accepted for sending, and whether more are waiting. */
+  /**
+   * Call once per tick. `receivedBytes` is the total received from the client, and `acceptedBytes` is the total output
+   * that the operating system has accepted. `hasQueuedOutput` says whether more output is waiting. If the result is
+   * `needs-ping`, the caller must send a PING.
+   */
   tick(receivedBytes: number, acceptedBytes: number, hasQueuedOutput: boolean): ClientState {
     const hasInput = receivedBytes !== this.#receivedBytes;
     if (hasInput) this.#acceptedAtLastInput = acceptedBytes;

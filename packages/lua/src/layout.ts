@@ -1,5 +1,6 @@
 /*
- * The memory layout of `wasmoon-lua5.1`. The addresses belong to one file, whose digest `build/patch.ts` checks.
+ * The memory layout of `wasmoon-lua5.1`. The addresses are valid only for one build of that WebAssembly module, whose
+ * digest `build/patch.ts` checks. The region `ours` holds the values that we add: `fuel`, `position` and `wideNumber`.
  *
  *   0       16     1024        26,096      30,272                                      4,224,576
  *   | unused | ours | constants | variables | stack, growing down | output | names | copy | heap, growing up

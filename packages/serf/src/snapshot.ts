@@ -55,7 +55,7 @@ export class Snapshot {
   #hasLeft = false;
   /** The `host:port` of each member that was alive in the previous run, by name. */
   readonly #previousMembers: ReadonlyMap<string, string>;
-  /** The Lamport times that the previous run recorded. */
+  /** The Lamport times that the previous run recorded. They are 0 after a leave, unless `rejoinAfterLeave` is set. */
   readonly clocks: ClockTimes;
 
   private constructor(path: string, logger: Logger, file: FileHandle, bytes: number, replayed: ReplayedState) {

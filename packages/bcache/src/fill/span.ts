@@ -60,6 +60,7 @@ export class FillSpan {
     this.#span?.setStatus({ code: errorStatus });
   }
 
+  /** Finishes the fill of one key. The span ends when no fills remain. */
   end(): void {
     if (--this.#activeFillCount > 0) return;
     this.#span?.setAttribute('bcache.fill.count', this.#keyCount);

@@ -39,9 +39,9 @@ export class FormerMembers {
 }
 
 /**
- * Tries each address once. A node that gossip has declared dead must refute that before it becomes a member again, so
- * the search also waits briefly while `isMissing` is true for an address that replied. `checksPool` verifies that a
- * node belongs to this application before joining it (`own-pool.ts`).
+ * Tries to join the node at each address once. A node that gossip has declared dead must refute that before it becomes
+ * a member again. The search therefore also waits briefly while a node that replied is still not a member, as reported
+ * by `isMissing`. `checksPool` verifies that a node belongs to this application before joining it (`own-pool.ts`).
  */
 export async function searchOnce(
   serf: Serf,

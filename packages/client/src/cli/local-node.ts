@@ -213,7 +213,7 @@ function chooseNode(nodes: readonly RunningNode[]): RunningNode | undefined {
 /** Returns the running node that owns a data directory. Throws if there is none, or if it is too old to be queried. */
 async function findNodeIn(directory: string): Promise<RunningNode> {
   const owner = await ownerOf(directory);
-  // `options` and `questions` (the query port) are both present only in the owner files of 0.6.0 and later.
+  // Only the owner files of 0.6.0 and later have both `options` and `questions`, the node's local control endpoint.
   if (owner && (!owner.options || !owner.questions))
     throw new ClientError(
       'unsupported',

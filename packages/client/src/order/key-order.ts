@@ -1,5 +1,6 @@
 /** A call's place in the queue for one key. */
 export interface Entry {
+  /** The key, as returned by `keyName`. */
   readonly name: string;
   readonly position: Position;
   previous: Entry | undefined;

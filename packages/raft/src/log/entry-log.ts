@@ -66,7 +66,10 @@ export class EntryLog extends LogWindow<Entry | ArchivedEntry | undefined> {
     }
   }
 
-  /** Moves older entries up to `index` into the archive. Afterwards, `at` and `slice` return copies of them. */
+  /**
+   * Moves the oldest entries into the archive until the rest weigh at most `maxRecentBytes`, but none after `index`.
+   * Afterwards, `at` and `slice` return copies of the archived entries.
+   */
   archive(index: number): void {
     while (this.#recentBytes > maxRecentBytes && this.#archivedIndex < index) {
       const at = this.position(++this.#archivedIndex);

@@ -11,7 +11,10 @@ export interface PipelineInput {
   readonly hasHeldError: boolean;
 }
 
-/** Which commands are rejected at a given position in the connection's input. */
+/**
+ * Which commands are rejected at a given position in the connection's input. `writes` rejects commands with visible
+ * effects, and rejects reads only if they would wait for a leader. `all` rejects both.
+ */
 export type Refusal = 'none' | 'writes' | 'all';
 
 /**

@@ -10,7 +10,10 @@ const itemsPerStep = 1_000;
 /** The reply for one member. The collection is undefined if its key is missing. */
 type LookUp = (collection: Collection | undefined, member: Uint8Array, time: Pick<Entries, 'nowMs'>) => RespReply;
 
-/** Defines a read such as HMGET, with one reply per member. By default, all arguments after the key are members. */
+/**
+ * Defines a read such as HMGET, with one reply per member. By default, all arguments after the key are members. `read`
+ * runs the command in one call, and `combine` runs a large command in steps.
+ */
 export function memberLookup(
   type: CollectionType,
   lookUp: LookUp,

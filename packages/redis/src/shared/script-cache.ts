@@ -68,7 +68,10 @@ export class ScriptCache<Script extends CachedScript> {
     return [...this.#shares].filter(([, { scripts }]) => scripts.has(script)).map(([owner]) => owner);
   }
 
-  /** Stores a script, or notes that its owner has used it. Returns whether it is new for this owner. */
+  /**
+   * Stores a script, or notes that its owner has used it. Storing may evict other scripts. Returns whether the script
+   * is new for this owner.
+   */
   store(script: Script, owner: Owner): boolean {
     let share = this.#shares.get(owner);
     const usage = share?.scripts.get(script);

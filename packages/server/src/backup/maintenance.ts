@@ -14,10 +14,13 @@ const prunesPerRetention = 4;
 /** Intervals between sweeps for test objects: normally, and after a sweep that found some. */
 const sweepIntervalMs = 3_600_000;
 const followUpSweepIntervalMs = 60_000;
-/** An audit runs after this many upload intervals, and at least once a minute. It costs three list requests. */
+/**
+ * An audit runs after this many upload intervals, or after `maxAuditIntervalMs` if that is sooner. It costs three list
+ * requests.
+ */
 const uploadsPerAudit = 12;
 const maxAuditIntervalMs = 60_000;
-/** S3 lists this many names per request, so a longer chain is audited less often. */
+/** S3 lists this many names per request. The audit interval is multiplied by the number of pages of records. */
 const namesPerPage = 1_000;
 
 /** Maintains the backup on the leader: deletes old objects, and verifies that the required objects exist. */

@@ -22,8 +22,10 @@ export function isOlder(cluster: string, other: string): boolean {
 
 /**
  * Returns an older cluster among these live members, if it is serving. The remnants of a cluster that has lost its
- * majority must not stop its successor. Servers without a backup do not announce leadership, so two such members count
- * as a serving cluster.
+ * majority must not stop its successor.
+ *
+ * A cluster is serving if a member announces that it is the leader. Servers without a backup do not announce
+ * leadership, so their cluster counts as serving if it has at least two live members and none reports a lost quorum.
  */
 export function findOlderCluster(ownCluster: string, liveMembers: readonly PoolMember[]): string | undefined {
   const olderMembers = liveMembers

@@ -35,8 +35,9 @@ export function createReadinessCheck(group: Group, isServing: () => boolean, clo
 }
 
 /**
- * Returns a function that starts a linearizable read, and reports whether one has succeeded in time. A follower learns
- * the commit index only as far as its own log reaches, so its status cannot show how far it lags.
+ * Returns a function that reports whether a linearizable read has succeeded in time. Until one has, each call starts a
+ * read in the background if none is running. A follower learns the commit index only as far as its own log reaches, so
+ * its status cannot show how far it lags.
  */
 function createReadProbe({ log }: Group, clock: Clock): () => boolean {
   let state: 'idle' | 'reading' | 'passed' = 'idle';

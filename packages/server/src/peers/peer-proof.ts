@@ -15,7 +15,10 @@ export interface Nonces {
   readonly answerNonce: Uint8Array;
 }
 
-/** Each direction has its own label, which prevents reflection attacks. */
+/**
+ * The side that makes a proof: `dial` opened the connection, and `answer` accepted it. The `busy` variants are for
+ * `BusyLinks` connections. Each direction has its own label, which prevents reflection attacks.
+ */
 type Direction = 'answer' | 'dial' | 'answer-busy' | 'dial-busy';
 const labels: Readonly<Record<Direction, Uint8Array>> = {
   answer: utf8('dcache peer answer 1'),

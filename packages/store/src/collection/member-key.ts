@@ -2,7 +2,10 @@ import { createHash } from 'node:crypto';
 import { seededHash } from '../hashing/hash.js';
 import { allocate } from './item-copy.js';
 
-/** Longer members do not fit into a page. Part of the format, like the functions below. */
+/**
+ * The longest member that is stored whole in a page. This limit and the functions below are part of the collection
+ * format, so they must not change.
+ */
 export const MAX_MEMBER_BYTES = 400;
 const HASH_BYTES = 32;
 const PREFIX_BYTES = MAX_MEMBER_BYTES + 1 - HASH_BYTES;

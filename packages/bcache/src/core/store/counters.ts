@@ -246,7 +246,10 @@ export class Counters {
     return true;
   }
 
-  /** Removes the parts that are older than a deletion. Returns false if nothing remains. */
+  /**
+   * Removes the parts that are older than the deletion `floor`, and any expired parts. If no parts remain, removes the
+   * entry and returns false.
+   */
   cut(space: Space, slot: number, floor: Floor): boolean {
     const { entries } = this.#options;
     const current = this.#entryAt(slot);

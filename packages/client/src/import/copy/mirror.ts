@@ -90,7 +90,8 @@ export class Mirror {
 
   /**
    * Runs `copy`, and counts the keys and libraries that have changed in the source. A key counts only if it also
-   * differs from the target, because its checksum can change while its value stays the same. An expiry does not count.
+   * differs from the target, because its checksum can change while its value stays the same. A key that has expired on
+   * both sides therefore does not count.
    */
   async countChanges(copy: () => Promise<void>): Promise<number> {
     this.#changeCount = 0;

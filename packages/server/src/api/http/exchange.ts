@@ -55,7 +55,10 @@ export interface HttpExchange {
   readBody(maxBytes: number): Uint8Array | Promise<Uint8Array>;
   /** Discards the request body. */
   dropBody(): void;
-  /** Sends the response. Call this at most once. The headers must include `content-length`. */
+  /**
+   * Sends the response. Call this at most once. The headers must include `content-length`. A body or part from
+   * `lendBuffer` may be returned to the pool once it is sent, so do not use it afterwards.
+   */
   respond(status: number, headers: ResponseHeaders, body?: ResponseBody): void;
   /** Starts a response of unknown length. The connection closes afterwards. */
   stream(status: number, headers: ResponseHeaders): Writable;

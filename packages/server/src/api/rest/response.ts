@@ -71,7 +71,10 @@ export class RestResponse {
     this.#exchange.reservation.recordProgress();
   }
 
-  /** Finishes the response. Returns false without sending anything if some commands have no reply yet. */
+  /**
+   * Finishes the response and returns true. If some commands have no reply yet, returns false without sending anything.
+   * An event stream that has started can always be finished.
+   */
   end(): boolean {
     const exchange = this.#exchange;
     const format = this.#format;
