@@ -1,4 +1,4 @@
-/** Smaller requests never wait. */
+/** Requests up to this size never wait. */
 const smallBytes = 16_384;
 
 interface QueuedRequest {
@@ -17,10 +17,13 @@ export class RequestBudget {
   readonly #onFullChange: (isFull: boolean) => void;
   readonly #queue: QueuedRequest[] = [];
   #activeBytes = 0;
-  /** Total size of the complete requests that are waiting. */
+  /** The total number of bytes that are held in memory for queued requests, as passed to `wait`. */
   #heldBytes = 0;
 
-  /** `onFullChange` reports whether the waiting requests exceed `maxBytes`. Pause reading while they do. */
+  /**
+   * `onFullChange` reports whether the bytes held for queued requests exceed `maxBytes`. The caller must pause reading
+   * while they do.
+   */
   constructor(maxBytes: number, onFullChange: (isFull: boolean) => void) {
     this.#maxBytes = maxBytes;
     this.#onFullChange = onFullChange;
@@ -63,7 +66,7 @@ export class RequestBudget {
     if (isFull !== wasFull) this.#onFullChange(isFull);
   }
 
-  /** A request that runs alone may exceed `maxBytes`, or it would wait forever. */
+  /** Whether a request can start now. A request that runs alone may exceed `maxBytes`, or it would wait forever. */
   #fits(bytes: number): boolean {
     return this.#activeBytes === 0 || this.#activeBytes + bytes <= this.#maxBytes;
   }

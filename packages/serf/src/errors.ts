@@ -34,8 +34,10 @@ export type SerfErrorCode =
 const joinReasons = ['same-name', 'unresolved', 'not-listening', 'label', 'key', 'no-answer', 'closed'] as const;
 
 /**
- * Why joining a node failed. `label` and `key` mean that it uses a different label or key. `closed` means that it
- * closed the stream without replying.
+ * Why joining a node failed. `same-name` means that the node has this node's name, and `unresolved` that its host name
+ * could not be resolved. `not-listening` means that the connection was refused, and `no-answer` that the node timed out
+ * or was unreachable. `label` and `key` mean that it uses a different label or key. `closed` means that it closed the
+ * stream without replying.
  */
 export type JoinReason = (typeof joinReasons)[number];
 

@@ -80,9 +80,9 @@ export function serverCommandAdvice(word: string): string | undefined {
 }
 
 /**
- * Returns an error if a help or version flag was probably meant as something else, such as `-h HOST` from `redis-cli`.
- * The program would otherwise do nothing and exit with code 0. `commands` lists the commands that it parses without
- * `commander`.
+ * Returns an error message if a help or version flag was probably meant as something else, such as `-h HOST` from
+ * `redis-cli`. The program would otherwise do nothing and exit with code 0. `commands` lists the commands that the
+ * program parses without `commander`.
  */
 export function detectMisusedHelpFlag(
   args: readonly string[],

@@ -68,7 +68,10 @@ export class Contacts {
     this.#pendingContacts.delete(id);
   }
 
-  /** An error that explains why the first unresponsive member has not responded, if there is such a member. */
+  /**
+   * An error that explains why the oldest watched member has not responded, even if its timeout has not passed yet.
+   * Undefined if no member is being watched.
+   */
   get fault(): CacheError | undefined {
     const [id] = this.#pendingContacts.keys();
     return id === undefined ? undefined : this.#errorFor(id);

@@ -52,7 +52,10 @@ export function hasOwnProc(): boolean {
   }
 }
 
-/** Reads a process from `/proc`. A file counts as empty if the process has exited or belongs to another user. */
+/**
+ * Reads a process from `/proc`, or returns undefined if it has exited. An unreadable file counts as empty, such as the
+ * environment of another user's process.
+ */
 function readProcess(pid: number, mark?: string): ProcessInfo | undefined {
   const read = (file: string): string => {
     try {

@@ -37,7 +37,10 @@ export interface StreamEvents<Owner> {
 
 /** Server-side callbacks. */
 export interface ConnectionEvents<Owner> extends StreamEvents<Owner> {
-  /** Called when a request starts. `isEnd` is true if it has no body. An oversized header list is `tooLong`. */
+  /**
+   * Called when a request starts. `isEnd` is true if it has no body. If the header list exceeds its size limit,
+   * `headers` is the sentinel `tooLong` from `header-decoder.ts`.
+   */
   headers(stream: Stream<Owner>, headers: HeaderList, isEnd: boolean): void;
 }
 

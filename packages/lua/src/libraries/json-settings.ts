@@ -8,6 +8,7 @@ import type { Vm } from '../vm.js';
 export const Setting = {
   /** The nesting limit of `encode`. */
   maxDepth: 0,
+  /** The nesting limit of `decode`. */
   maxDecodedDepth: 1,
   /** The significant digits of an encoded number. */
   digits: 2,

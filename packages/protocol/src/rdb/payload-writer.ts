@@ -3,7 +3,7 @@
 import { concatBytes } from '@dcache/base';
 import { crc64 } from './crc64.js';
 
-/** Redis 5 and later read this version of the format. */
+/** The default format version of a DUMP payload. Redis 5 and later can read it. */
 const version = 9;
 
 /**
@@ -22,13 +22,14 @@ export function lengthBytes(length: number | bigint): Uint8Array {
   return bytes;
 }
 
+/** Encodes a little-endian 64-bit float. */
 export function doubleBytes(value: number): Uint8Array {
   const bytes = new Uint8Array(8);
   new DataView(bytes.buffer).setFloat64(0, value, true);
   return bytes;
 }
 
-/** Encodes a timestamp in milliseconds. */
+/** Encodes a timestamp in milliseconds as a little-endian 64-bit integer. */
 export function timeBytes(timeMs: number): Uint8Array {
   const bytes = new Uint8Array(8);
   new DataView(bytes.buffer).setBigUint64(0, BigInt(timeMs), true);

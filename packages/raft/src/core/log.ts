@@ -98,9 +98,9 @@ export class RaftLog {
   }
 
   /**
-   * The highest index up to `index` whose term is at most `term`, with its term. The term is 0 if it is unknown. A log
-   * that contains (`index`, `term`) cannot match this one at a higher index. The hint skips whole terms. (Raft §5.3,
-   * last paragraphs)
+   * Returns the highest index up to `index` whose term is at most `term`, along with its term, which is 0 if unknown. A
+   * log that contains (`index`, `term`) cannot match this log at a higher index. After a rejected append, this lets the
+   * leader skip whole terms instead of retrying entry by entry. (Raft §5.3, last paragraphs)
    */
   findConflictByTerm(index: number, term: number): { readonly index: number; readonly term: number } {
     for (; index > 0; index--) {

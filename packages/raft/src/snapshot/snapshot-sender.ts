@@ -13,6 +13,7 @@ export interface SnapshotSenderOptions {
   readonly metadata: SnapshotMetadata;
   /** The sender closes it when the transfer ends. */
   readonly snapshot: StateMachineSnapshot;
+  /** Maximum size of the data in one piece. The snapshot's own chunks are split or joined to fit. */
   readonly chunkBytes: number;
   /** Maximum number of unacknowledged pieces. */
   readonly window: number;
@@ -122,9 +123,7 @@ export class SnapshotSender {
     this.#end('failed');
   }
 
-  /**
-   * Creates more pieces in the next turn of the event loop. Runs once per turn, however many acknowledgements arrived.
-   */
+  /** Schedules `#pump` for the next event loop turn. It runs once, however many acknowledgements have arrived. */
   #schedule(): void {
     if (this.#isScheduled || this.#hasEnded) return;
     this.#isScheduled = true;

@@ -34,7 +34,11 @@ export class QuickGets {
     return this.#pendingBytes > 0;
   }
 
-  /** Runs the GETs at the beginning of `chunk`. Returns the position of the first unprocessed byte. */
+  /**
+   * Runs the GETs at the beginning of `chunk`, or queues the whole chunk behind a read barrier. Returns the number of
+   * bytes consumed; the caller must process the rest. If nothing is consumed, any queued chunks return to the general
+   * path first, so that commands stay in order.
+   */
   run(chunk: Uint8Array): number {
     const at = beginsWithGet(chunk) && this.#isAllowed() ? this.#runGets(chunk) : 0;
     if (at === 0) this.release();

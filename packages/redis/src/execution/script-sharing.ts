@@ -59,7 +59,10 @@ function ensureConfirmationState(scripts: Scripts): ConfirmationState {
   return state;
 }
 
-/** Resolves once all responsive nodes have this node's scripts. An empty query suffices, as delivery is ordered. */
+/**
+ * Resolves once all responsive nodes have this node's scripts. Messages are delivered in order, so a node that responds
+ * to an empty query has also received the scripts that were sent before the query.
+ */
 export function waitUntilShared({ scripts, relay }: Node): Promise<unknown> {
   const state = ensureConfirmationState(scripts);
   if (state.coveredCount < state.sentCount) state.confirmation = relay.queryAll([]);

@@ -41,7 +41,7 @@ export function decodeCounts(bytes: Uint8Array): {
 export class SubscriberFeed {
   readonly #subscriptions: Subscriptions;
   readonly #links: RelayLinks;
-  /** The peers whose feed is unbroken, each with the unsent remainder of its initial copy. */
+  /** The peers that have not missed a message, each with the unsent remainder of its initial copy. */
   readonly #feeds = new Map<number, Iterator<Subscription>>();
   #unsentChanges: Subscription[] = [];
   /** The number of changes that have been taken from `#unsentChanges`. */
@@ -70,7 +70,10 @@ export class SubscriberFeed {
     }
   }
 
-  /** Call when a peer may have missed a message, so that it gets a new copy. */
+  /**
+   * Ends a peer's feed, so that the next `send` starts a new full copy. Call this when the peer may have missed a
+   * message.
+   */
   forget(peerId: number): void {
     this.#feeds.delete(peerId);
   }

@@ -11,8 +11,8 @@ export function compressMessage(message: Uint8Array): Uint8Array {
 }
 
 /**
- * Decompresses a message, and reports how many input bytes it consumed. Throws if the message is incomplete or exceeds
- * `maxBytes`.
+ * Decompresses a message. In the result, `length` is the number of input bytes consumed. Throws if the input is
+ * incomplete, uses an unknown algorithm, or decompresses to more than `maxBytes`.
  */
 export function decompressMessage(
   bytes: Uint8Array,

@@ -5,7 +5,7 @@ import { formatErrorResponse } from './http/responses.js';
 
 /* Tells the client of a disabled protocol, in that protocol, which flag enables it. */
 
-/** Redis clients send each command as an array. */
+/** Recognizes a Redis client by its first byte, because Redis clients send each command as a RESP array. */
 export const respArray: Route['matcher'] = preface(Buffer.from('*'));
 
 /** Maximum number of error replies per Redis connection. */

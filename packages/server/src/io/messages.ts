@@ -96,6 +96,7 @@ type ToRelayEnd =
   | readonly [type: 'end', id: number]
   | readonly [type: 'close', id: number];
 
+/** The messages from an I/O thread to the main thread. */
 export type ToMain =
   | ToRelayEnd
   | readonly [type: 'open', id: number, client: RelayedClient]
@@ -123,6 +124,7 @@ export type ToMain =
   /** The response to `listen`. `fault` is the error message if binding failed. */
   | readonly [type: 'listening', fault: string | undefined];
 
+/** The messages from the main thread to an I/O thread. */
 export type ToThread =
   | ToRelayEnd
   /** A gRPC call has ended. `status` is undefined if it succeeded. */
@@ -147,7 +149,7 @@ export type ToThread =
   | readonly [type: 'listen', host: string, port: number]
   | readonly [type: ControlSignal];
 
-/** The messages without arguments. */
+/** The commands from the main thread that concern a whole I/O thread and have no arguments. */
 export type ControlSignal = 'reload' | 'report' | 'stop listening' | 'leave' | 'close idle';
 
 /** The types of the messages that concern the whole thread, rather than one request or connection. */

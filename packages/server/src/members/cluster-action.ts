@@ -56,7 +56,9 @@ export interface BackupView {
 
 export interface LastRecord {
   readonly cluster: string;
+  /** The clusters that most recently wrote the backup before `cluster`. */
   readonly predecessors: readonly string[];
+  /** Whether the record is a release, after which its writer accepts no more writes. */
   readonly isReleased: boolean;
 }
 

@@ -9,12 +9,15 @@ import type { LogEnd } from './recovery-plan.js';
  * (docs/design/membership.md#a-takeover-is-final)
  */
 
-/** Number of terms between takeovers. At one election per second, it would take 30 years to use them up. */
+/**
+ * Number of terms reserved for an epoch, which is the period between two takeovers. At one election per second, it
+ * would take 30 years to use them up.
+ */
 const termsPerEpoch = 1_000_000_000;
 
 /**
- * No operator runs this many takeovers while a node is away. A term that is further ahead is corrupt, and must not stop
- * the node.
+ * The most takeovers that a node can plausibly miss while it is away. A term that is further ahead is treated as
+ * corrupt, and must not stop the node.
  */
 const maxMissedTakeovers = 1_000;
 

@@ -40,6 +40,7 @@ export function standardError(): LogTarget {
   };
 }
 
+/** Writes without throwing. Returns the number of bytes that were written, or discarded because the reader is gone. */
 function writeNow(fd: number, bytes: Uint8Array): number {
   try {
     return writeSync(fd, bytes);

@@ -176,7 +176,10 @@ export class Relay {
     for (const id of others) this.#sendOrQueue(id, frame);
   }
 
-  /** Sends a frame, or queues it if the node is disconnected or earlier frames are still queued. */
+  /**
+   * Sends a frame, or queues it if the node is disconnected or earlier frames are still queued. The frame is dropped if
+   * the connection is busy or the queue is full.
+   */
   #sendOrQueue(id: number, frame: Uint8Array): void {
     if (this.#framesByPeer.has(id) || this.#sendFrame(id, frame) === 'no-link') this.#queueUntilConnected(id, frame);
   }

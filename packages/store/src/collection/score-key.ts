@@ -1,6 +1,6 @@
 import { wordAt, writeWord } from './words.js';
 
-/** The size of an encoded score's lower half, which follows the head of a key. */
+/** The size of the lower half of an encoded score. The upper half is called the head; see `ScoreKey`. */
 export const SCORE_REST_BYTES = 4;
 
 const float = new Float64Array(1);
@@ -30,7 +30,7 @@ export class ScoreKey {
     if (this.rest === 0) this.head++;
   }
 
-  /** Writes the bytes after the head. */
+  /** Writes `rest` to the first four bytes of `bytes`. */
   writeRest(bytes: Uint8Array): void {
     writeWord(bytes, 0, this.rest);
   }

@@ -17,7 +17,7 @@ export const SLOT_WORDS = 6;
 export const HEAD_WORDS = 8;
 export const SHARD_WORDS: number = HEAD_WORDS + SLOTS * SLOT_WORDS;
 
-/** Size of an index with one shard. */
+/** Size of the smallest index: the directory and one slab. */
 export const MIN_INDEX_BYTES: number = 4 * (2 ** DIRECTORY_BITS + SHARDS_PER_SLAB * SHARD_WORDS);
 
 /** Word offsets within a shard's header. */

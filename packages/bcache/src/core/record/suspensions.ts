@@ -56,8 +56,8 @@ export function withLag(record: Change, lagMs: number): Change {
 }
 
 /**
- * Converts a record's expiry times to the cluster time of a reader whose lag is `lagMs`. Returns undefined if the
- * record has no lag tag.
+ * Removes a record's lag tag, and converts its expiry times to the cluster time of a reader whose lag is `lagMs`.
+ * `nowMs` is the reader's cluster time. Returns undefined if the record has no lag tag.
  */
 export function withoutLag(record: Change, lagMs: number, nowMs: number): Change | undefined {
   const [lagTag, ...tags] = record.tags;
