@@ -28,7 +28,10 @@ export class RequestReader extends MessageReader {
     if (this.#share) this.#share.isPaused = isPaused;
   }
 
-  /** Waits for memory, grows the buffer to fit the incomplete message, and calls `run`. Its size must be known. */
+  /**
+   * Waits for memory, grows the buffer to fit the incomplete message, and calls `run`. The message's size must already
+   * be known. If the call ends during the wait, `run` is not called.
+   */
   reserve(run: () => void): void {
     const share = this.#share!;
     const messageBytes = this.neededBytes!;

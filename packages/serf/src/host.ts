@@ -24,7 +24,10 @@ export function parseHostPort(text: string, defaultPort?: number): HostPort | un
   return { host, port };
 }
 
-/** Resolves a host to all its addresses. An IP address is returned as it is. Throws the `SerfError` `address`. */
+/**
+ * Resolves `host` or `host:port` to all its addresses, IPv4 first. An IP address needs no lookup. Rejects with a
+ * `SerfError` whose code is `address` if the text is invalid or cannot be resolved.
+ */
 export async function resolveEndpoints(text: string, defaultPort: number): Promise<Endpoint[]> {
   const parsed = parseHostPort(text, defaultPort);
   if (parsed === undefined)

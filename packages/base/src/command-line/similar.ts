@@ -1,6 +1,7 @@
 /**
- * Returns the name that the user probably meant. If some names start with `input`, this is the name that is a prefix of
- * all of them, if any. Otherwise, it is the name with the fewest typos.
+ * Returns the name that the user probably meant, or undefined if there is no clear match. If `input` has at least two
+ * characters and some names start with it, the match must be a prefix of all those names. Otherwise, the match is the
+ * name with the fewest typos, allowing about one typo per three characters.
  */
 export function closestName(input: string, names: readonly string[]): string | undefined {
   const completions = names.filter((name) => input.length > 1 && name.startsWith(input));

@@ -4,10 +4,10 @@ import { type Bus, noStats } from './bus.js';
 
 /**
  * Wraps an application-provided bus so that its exceptions cannot break the cache. Messages may be lost, which the
- * replicator repairs. `onFault` receives the errors, without consecutive duplicates.
+ * replicator repairs. `onFault` receives the bus's errors, without consecutive duplicates.
  *
- * Invalid messages are reported and ignored. Their errors are not thrown to the bus, where they could crash the
- * process.
+ * Every invalid message is also reported to `onFault`, and then ignored. Its error is not thrown to the bus, where it
+ * could crash the process.
  */
 export function guardBus(bus: Bus, onFault: (error: Error) => void): Bus {
   let lastErrorMessage = '';

@@ -52,6 +52,7 @@ export class Reporter {
     this.#options = options;
   }
 
+  /** Logs an error and emits it, or holds it back during startup. A `join-failed` error also sets `joinFault`. */
   report(thrown: unknown, fields: ReportFields = {}): void {
     const error = toError(thrown);
     this.log(error, fields);
@@ -60,7 +61,10 @@ export class Reporter {
     else if (this.#startupErrors.length < maxStartupErrors) this.#startupErrors.push(error);
   }
 
-  /** Reports an error that will persist until the application or network is fixed. */
+  /**
+   * Reports an error that will persist until the application or network is fixed. Without a logger or listener, it also
+   * becomes a process warning, even if its code is not in `warnedCodes`.
+   */
   reportPersistent(error: CacheError): void {
     this.report(error);
     if (!this.#isObserved) this.#warnOnce(error);
@@ -77,7 +81,7 @@ export class Reporter {
     this.#cancelStartupTimer = this.#options.clock.after(startupDelayMs, () => this.#emitStartupErrors());
   }
 
-  /** Reports that another node was found, if `join-failed` was reported before. */
+  /** Call this when another node is found. Clears `joinFault`, and reports the recovery if it was set. */
   joined({ id, address }: BusMember): void {
     if (this.joinFault === undefined) return;
     this.joinFault = undefined;

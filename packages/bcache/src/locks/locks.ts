@@ -19,7 +19,10 @@ export interface LocksOptions<C extends Claim> {
   readonly watch: PeerWatch;
   /** Called when a claim acquires the lock, and again if its node repeats the request. */
   readonly grant: (claim: C) => void;
-  /** Called when the holder's lease expires. By default, the lock passes to the next claim. */
+  /**
+   * Called when the holder's lease expires. By default, a peer's lock passes to the next claim, and this node's own
+   * lock does not expire.
+   */
   readonly onExpired?: (claim: C) => void;
   /** Called when a claim has held the lock for three quarters of its lease. */
   readonly onSlow?: (claim: C) => void;
@@ -73,7 +76,9 @@ export class Locks<C extends Claim> {
     else if (holderIdOf(queue) === id) this.#options.grant(claim);
   }
 
-  /** Replaces the holder's claim with a new claim from the same node. */
+  /**
+   * Replaces the holder's claim with a new claim from the same node, and restarts the lease. The key must be locked.
+   */
   renew(claim: C): void {
     const qualifiedKey = fullKey(claim.space, claim.key);
     const queue = this.#queues.get(qualifiedKey)!;

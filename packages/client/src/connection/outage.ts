@@ -37,7 +37,10 @@ export class OutageDetector {
     this.#closing = closing;
   }
 
-  /** Returns a signal that is aborted with a `ClientError` when an outage begins, or already aborted during one. */
+  /**
+   * Returns a signal that is aborted with a `ClientError` when an outage begins, or already aborted during one. The
+   * first call enables probing.
+   */
   signal(): AbortSignal {
     this.#outage ??= createSharedController();
     return this.#outage.signal;

@@ -165,7 +165,8 @@ function sendSignal(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal);
   } catch (error) {
-    // A process that has changed its user may reject the signal. It still needs its node.
+    // Signaling fails if the process now runs as another user. Do not throw, because that process still needs the
+    // dcache node to keep running. ESRCH only means that the process has already exited.
     const { code, message } = error as NodeJS.ErrnoException;
     if (code !== 'ESRCH') printNotice(`cannot send ${signal} to process ${pid}: ${message}`);
   }

@@ -46,6 +46,7 @@ export class Connection<Owner> extends Endpoint<Owner> {
     this.replenishWindow(-bytes);
   }
 
+  /** Returns `bytes` that `hold` withheld to the connection window. */
   release(bytes: number): void {
     if (this.isClosed) return;
     this.replenishWindow(bytes);

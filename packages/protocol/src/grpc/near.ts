@@ -33,8 +33,9 @@ export interface NearNews {
   readonly leaseMs?: number;
   /** This message's sequence number, if it invalidates keys. */
   readonly number?: number;
+  /** The invalidated keys, which the cache must drop. */
   readonly keys?: readonly Uint8Array[];
-  /** The cache must drop all keys. */
+  /** Whether the cache must drop all keys. */
   readonly isAll?: boolean;
 }
 

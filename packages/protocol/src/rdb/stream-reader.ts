@@ -23,9 +23,9 @@ import { orUnreadable, PayloadError, PayloadReader, type Unreadable } from './pa
  */
 
 /**
- * RDB stream types. `old` is for Redis 5 to 6.2, and `current` for 7.0. Redis 7.2 adds each consumer's last active
- * time, and 8.6 appends the IDs that producers have used. Redis 8.8 appends each group's unowned pending entries:
- * `count | count x id:16 bytes`.
+ * RDB stream types. `old` is for Redis 5 to 6.2, and `current` for 7.0. `withActivity` (Redis 7.2) adds each consumer's
+ * last active time, and `withProducers` (8.6) appends the IDs that producers have used. `withReleased` (8.8) appends
+ * each group's unowned pending entries: `count | count x id:16 bytes`.
  */
 export const streamTypes = { old: 15, current: 19, withActivity: 21, withProducers: 26, withReleased: 27 } as const;
 /** The entry flag for a deleted entry. */
@@ -54,7 +54,7 @@ export interface DumpedGroup {
   readonly consumers: readonly Consumer[];
 }
 
-/** The stream metadata that follows the entries. */
+/** Everything that follows a stream's entries: its metadata and its consumer groups. */
 export interface StreamEnd {
   /** The stream metadata. `added` counts all entries ever added, including deleted ones. */
   readonly about: { readonly lastId: StreamId; readonly highestDeletedId: StreamId; readonly added: number };

@@ -79,11 +79,12 @@ function switchTo(state: RaftState, next: ChangedConfiguration): void {
 }
 
 /**
- * Replaces the log and the members by a leader's snapshot. Returns false if the snapshot is older than the commit
- * index, or does not include this node.
+ * Replaces the log and the members with a leader's snapshot, and returns whether it did. The snapshot is ignored if it
+ * is not newer than the commit index, if this node is not a follower, or if it does not include this node.
  *
- * If the log contains the snapshot's last entry, the log is kept and only the commit index advances: the entries up to
- * there are identical, and later ones may be newer than the snapshot. (Raft §7, figure 13 step 6)
+ * If the log contains the snapshot's last entry, the result is also false. The log is kept and only the commit index
+ * advances: the entries up to there are identical, and later ones may be newer than the snapshot. (Raft §7, figure 13
+ * step 6)
  */
 export function restoreSnapshot(state: RaftState, snapshot: Snapshot): boolean {
   const { log } = state;
@@ -127,10 +128,10 @@ export function traceSnapshotReceived(
 /**
  * Excludes voters that have provably lost their log from all quorums, so that the survivors can elect a leader. A
  * candidate still needs a majority of the survivors, each of which votes only for a log at least as up-to-date as its
- * own.
+ * own. Does nothing while there is a leader.
  *
- * The leader's first entry in the new term has the data `opening`. No read of this term is served before that entry
- * is applied, so it can remove state that may be missing acknowledged writes. Ignored while there is a leader.
+ * `opening` is the data of the leader's first entry in the new term. No read of this term is served before that entry
+ * is applied, so it can remove state that may be missing acknowledged writes.
  *
  * If this node is a learner, it may lead afterwards, because its log can be the newest one that is left. Without any
  * other voter, it needs no vote. In that case, only one learner may call this function.

@@ -18,8 +18,8 @@ export function fileIdOf({ dev, ino }: BigIntStats): string {
 }
 
 /**
- * Returns why the lock was lost, or undefined if it is still held. Opens the file, because only that bypasses a network
- * file system's cache.
+ * Returns why the lock was lost, or undefined if it is still held or the check was inconclusive. Opens the file,
+ * because only that bypasses a network file system's cache.
  */
 export function detectLockLossSync(lock: HeldLock): string | undefined {
   try {

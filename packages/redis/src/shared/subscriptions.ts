@@ -57,9 +57,9 @@ export class Subscriptions {
   onInterestChange: ((kind: SubscriptionKind, name: string, isWanted: boolean) => Promise<void>) | undefined;
 
   /**
-   * Subscribes a client to names in steps, and calls `onAdded` after each name. The promise, if any, tells when that
-   * subscription is in effect. Throws a `RespError` without any change if the client would exceed its share of
-   * memory. Ends early after `deleteAll`.
+   * Subscribes a client to names in steps, and calls `onAdded` after each name. If that subscription is not in effect
+   * yet, `confirmation` resolves once it is. Throws a `RespError` without any change if the client would exceed its
+   * share of memory. Ends early if `deleteAll` is called for the client.
    */
   *subscribeInSteps(
     kind: SubscriptionKind,
@@ -142,6 +142,7 @@ export class Subscriptions {
     this.#removeFromIndex(kind, name, client);
   }
 
+  /** Removes all of a client's subscriptions, and stops any `subscribeInSteps` that is running for it. */
   deleteAll(client: Subscriber): void {
     this.#subscribingClients.delete(client);
     this.#memoryLimit.giveAll(client);

@@ -19,6 +19,7 @@ export interface BackupContext extends BaseContext {
   readonly group: Group;
   readonly localNode: LocalNode;
   readonly machine: BufferingMachine;
+  /** The operations that the uploader needs from this node. */
   readonly node: UploadingNode;
   /** This node's view of the records in the backup. */
   readonly chain: Chain;
@@ -27,6 +28,7 @@ export interface BackupContext extends BaseContext {
   /** The observed state of the members' network and disks. */
   readonly hosts: HostFacts;
   readonly keyChange: KeyChange;
+  /** Tracks the backup's background tasks and their errors. */
   readonly tasks: Tasks;
   /** Lets a component wait until another component changes its state. */
   readonly changes: ChangeSignal;

@@ -150,7 +150,10 @@ export class ClusterWatch {
     } else this.#checkForeignClusters(ownCluster, this.#activeClusters());
   }
 
-  /** Checks the pool. Returns whether another node belongs to a cluster. */
+  /**
+   * Runs `poll`, and returns whether this node must not bootstrap. That is the case if another node belongs to an
+   * active cluster, or if this node has a backup and has already chosen a cluster.
+   */
   async pollForCluster(): Promise<boolean> {
     await this.poll();
     // If there is a backup, a node whose adopted cluster has vanished must fail over. Bootstrapping would fork that
@@ -159,8 +162,9 @@ export class ClusterWatch {
   }
 
   /**
-   * Whether to wait before adopting one of several clusters. Adoption is final, so a single false failure report must
-   * not decide it. No delay is needed with a backup, which determines the cluster.
+   * Returns whether to wait before adopting one of several clusters, and if so schedules another poll. Adoption is
+   * final, so a single false failure report must not decide it. No delay is needed with a backup, which determines the
+   * cluster.
    */
   #delayAdoptionIfContested(action: ClusterAction): boolean {
     const { clock, backup } = this.#options;

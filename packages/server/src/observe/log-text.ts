@@ -39,6 +39,7 @@ interface LoggedError {
   readonly stack?: unknown;
 }
 
+/** Formats the error's message as a suffix of the log line. Returns an empty string if it has only a stack. */
 function formatError(err: unknown): string {
   if (err === undefined || hasOnlyStack(err)) return '';
   return `: ${printable((err as LoggedError).message ?? err)}`;

@@ -131,6 +131,7 @@ function checkBootstrapExpect({ bootstrapExpect, bootstrap, standalone, join }: 
     );
 }
 
+/** Validates a `--skip-entry` value, which identifies a log entry as `INDEX-CHECKSUM`. */
 function checkEntryName(text: string): string {
   if (/^[1-9]\d{0,15}-[0-9a-f]{8}$/.test(text)) return text;
   throw new TypeError(
@@ -264,7 +265,7 @@ function checkIoThreads(count: number): void {
     );
 }
 
-/** Parses `host`, `host:port` or `[v6]:port`. */
+/** Parses `host` or `host:port`. An IPv6 address needs brackets only if a port follows. */
 function parseAdvertise(text: string | undefined): ResolvedOptions['advertise'] {
   if (text === undefined || text === '') return undefined;
   const bracketedHost = text.includes(':') && !text.startsWith('[') ? `[${text}]` : text;

@@ -1,7 +1,9 @@
 import { mergeSort, noBytes, type Steps } from '@dcache/base';
 import { ScoreKey } from './score-key.js';
 
+/** Each radix sort pass orders by one digit of this many bits. */
 const DIGIT_BITS = 16;
+/** The number of values that a digit can have. */
 const DIGITS = 1 << DIGIT_BITS;
 /** Below this count, use a comparison sort, because radix sort has a fixed overhead. */
 const MIN_RADIX_SORTED = 4_096;

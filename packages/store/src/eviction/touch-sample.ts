@@ -5,11 +5,12 @@ import type { AccessPeriods } from './access-periods.js';
 const SLOT_COUNT = 4096;
 
 /**
- * A sample of the entries that were read on this node and for which an access would change the replicated state. It has
- * a fixed size and is not replicated.
+ * Samples the entries that were read on this node, so that the reads can be reported to the replicated eviction policy.
+ * It holds only entries for which an access would change the replicated state. The sample has a fixed size and is not
+ * replicated.
  *
- * A busy node reads more keys than it may report. Reads of recently accessed entries therefore have their own table,
- * so that they cannot displace the reads that save an entry from eviction.
+ * A busy node reads more keys than it may report. Reads of recently accessed entries therefore have their own table, so
+ * that they cannot displace the reads that save an entry from eviction.
  */
 export class TouchSample {
   readonly #periods: AccessPeriods;

@@ -32,10 +32,12 @@ export class FileComparison implements FileVisitor {
     this.#buffered.push(this.#current);
   }
 
+  /** Does nothing, because only keys are compared. */
   library(): void {}
 
   leaveOut(): void {}
 
+  /** Compares the buffered keys once there is a full batch. */
   async advance(): Promise<void> {
     if (this.#buffered.length >= batchKeys) await this.flush();
   }

@@ -8,6 +8,7 @@ import type { BackupContext } from '../backup-context.js';
 
 /** How long a node that can start without the object store waits for it, in milliseconds. */
 export const startupCheckTimeoutMs = 3_000;
+/** The file in the data directory that records that the comparison with the backup was skipped. */
 const markerName = 'backup-unchecked';
 
 type Context = Omit<BackupContext, 'settings' | 'timing' | 'machine' | 'node' | 'lease'>;
@@ -77,9 +78,11 @@ export class DiskCheck {
   }
 
   /**
-   * Removes the marker after a comparison. `unverifiedHead` is set if the last record was too old to compare with the
-   * local data. The local data then takes precedence, because the usual cause is that the node kept running during an
-   * object store outage.
+   * Removes the marker after a comparison. Does nothing if there is no marker.
+   *
+   * `unverifiedHead` is set if the last record was too old to compare with the local data. The local data then takes
+   * precedence, because the usual cause is that the node kept running during an object store outage. Writes may still
+   * have been lost, so this logs a warning and calls `onWritesLost`.
    */
   onCompared(unverifiedHead: Head | undefined): void {
     const { localNode, hooks, logger } = this.#context;
