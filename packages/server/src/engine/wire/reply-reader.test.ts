@@ -31,7 +31,7 @@ test('integers around 2^53 are exact', () => {
   const reader = new ReplyReader();
   for (let integer = 2n ** 53n - 100n; integer < 2n ** 53n + 100n; integer++) {
     reader.push(Buffer.from(`:${integer}\r\n:-${integer}\r\n`));
-    assert.deepEqual([`${reader.next()}`, `${reader.next()}`], [`${integer}`, `-${integer}`]);
+    assert.deepEqual([reader.next(), reader.next()].map(String), [`${integer}`, `-${integer}`]);
   }
 });
 
