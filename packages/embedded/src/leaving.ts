@@ -15,9 +15,9 @@ export interface LeavingNode {
 }
 
 /**
- * Returns an exit hook that lets the node leave its cluster and finish uploading. The application is blocked in the
- * meantime, so that none of its code except its logger runs after the signal. The event loop never runs again, so log
- * lines are fetched with `nextReport`.
+ * Returns an exit hook that lets the node leave its cluster and finish uploading. The hook blocks the application's
+ * thread, so that no application code except the logger runs after the signal. That thread's event loop never runs
+ * again, so the hook fetches the worker's log lines synchronously with `nextReport`.
  */
 export function createLeaveHook(
   config: ResolvedOptions,

@@ -64,6 +64,7 @@ export class MemoryHub {
     return this.#buses.get(bus.id)?.bus === bus;
   }
 
+  /** Delivers a message in a later turn, or drops it if the two members cannot reach each other by then. */
   deliver(from: string, to: string, bytes: Uint8Array): void {
     // Delivered in a later turn, as from a socket. Each receiver gets its own copy.
     inNextTurn(() => {

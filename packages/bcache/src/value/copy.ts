@@ -19,7 +19,7 @@ export const copyModes: readonly CopyMode[] = ['none', 'freeze', 'clone', 'share
 
 /**
  * Converts values to and from plain data, as `superjson` does. All nodes must use the same codec. Each reader gets its
- * own copy of a value.
+ * own copy of a value, unless the copy mode is `none` or `share`.
  */
 export interface Codec {
   encode(value: unknown): unknown;

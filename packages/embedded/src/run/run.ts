@@ -86,7 +86,10 @@ async function runWithNode(commandLine: RunCommandLine): Promise<ExitStatus> {
   return failure.signal.aborted || redis.hasLostWrites ? wrapperFailureCode : exitStatus;
 }
 
-/** Warns if this process's launcher causes problems. If the launcher normally waits for us, stops when it exits. */
+/**
+ * Warns if the program that launched `dcache run` is known to cause problems. If that launcher normally waits for this
+ * process, also arranges for this process to shut down when its parent exits.
+ */
 function adaptToLauncher({ options }: RunCommandLine): void {
   if (cluster.isWorker)
     printNotice(

@@ -11,7 +11,7 @@ const minGoAwayBytes = 8;
 
 /** Handles the frames that concern the whole connection: SETTINGS, PING and GOAWAY (RFC 9113 §6.5, §6.7, §6.8). */
 export class ControlFrames<Owner> {
-  /** Whether the peer's first SETTINGS frame has arrived. */
+  /** Whether the peer's first SETTINGS frame has arrived. On a server, an acknowledgement counts too. */
   hasSettings = false;
   /** The maximum number of concurrent streams that the peer allows this side to open. */
   maxStreams: number = Number.POSITIVE_INFINITY;

@@ -34,7 +34,7 @@ const RdbType = {
   sharedTemplateHash: 32,
 } as const;
 
-/** The first type that has a different meaning in Valkey than in Redis. */
+/** Valkey's type for a hash with field expiry times. From this number on, Valkey's types differ from Redis's. */
 const valkeyTimedHash = 22;
 
 /**

@@ -65,7 +65,10 @@ function emptyToken(path: string): string {
   return `empty-${createHash('sha256').update(basename(path)).digest('hex').slice(0, 16)}`;
 }
 
-/** Whether the owner still holds the lock on `directory`. An owner on another machine is treated as dead. */
+/**
+ * Whether the owner still holds the lock on `directory`. An owner on another machine is treated as dead. The check
+ * takes `watchMs` if the owner has no socket and ran in another container.
+ */
 export async function isAlive(directory: string, owner: Owner): Promise<boolean> {
   if (owner.hasSocket) return isListening(directory, owner.token);
   if (owner.boot !== bootId()) return false;

@@ -5,7 +5,10 @@ import { fromSourceContext } from '../core/source.js';
 import type { Transport } from '../wire/transport.js';
 import { coalesce } from './coalesce.js';
 
-/** Maximum delay of a commit index that is sent alone, in milliseconds. */
+/**
+ * How long a commit index waits before it is sent alone, in milliseconds. The delay restarts if any message was sent in
+ * the meantime.
+ */
 const commitDelayMs = 2;
 
 /**

@@ -84,7 +84,7 @@ export class ReplyQueue {
     return slot;
   }
 
-  /** Replaces a slot returned by `reserveSlot`, keeping its position. */
+  /** Replaces a slot returned by `reserveSlot`, keeping its position. `placeholder` must still be in the queue. */
   replace(placeholder: Slot, slot: Slot): void {
     let at = this.#slots.length - 1;
     while (this.#slots[at] !== placeholder) at--;
@@ -97,8 +97,8 @@ export class ReplyQueue {
   }
 
   /**
-   * Adds a message. It must not overtake a reply. Otherwise the client would cache a value that the message has
-   * invalidated.
+   * Adds a pushed message, or writes it immediately if no reply is pending. A message must not overtake a reply, or the
+   * client could cache a value that the message has invalidated.
    */
   push(message: RespReply): void {
     if (this.#slots.length === 0) {

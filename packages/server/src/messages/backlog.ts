@@ -4,7 +4,7 @@ export interface Position {
   readonly term: number;
   /** The sequence number of the batch at this position. */
   readonly number: number;
-  /** The log index up to which the messages of all scripts and transactions are in the stream at this position. */
+  /** The stream up to this position contains the messages of all scripts and transactions up to this log index. */
   readonly coveredIndex: number;
 }
 
@@ -19,7 +19,10 @@ export interface Batch {
   readonly body: Uint8Array;
 }
 
-/** The batches that follow `start`, intended for a node at `after`. If the two differ, the node has missed batches. */
+/**
+ * Consecutive batches to send to a node. `after` is that node's position, and `start` is the position just before the
+ * first batch. If the two differ, the node has missed batches.
+ */
 export interface Slice {
   readonly after: Position;
   readonly start: Position;

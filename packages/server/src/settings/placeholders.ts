@@ -134,7 +134,8 @@ function expandText(rawValue: string, expansion: Expansion): string {
 }
 
 /**
- * Expands a secret without quoting it in any message. Variables need braces, because a random secret may contain `$`.
+ * Expands a secret, and never includes its text in a warning or error. Variables need braces, because a random secret
+ * may contain `$`.
  */
 function expandSecret(rawValue: string, expansion: Expansion): string {
   const { value, variable, variables, deployment, warn, createError } = expansion;

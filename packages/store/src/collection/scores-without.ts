@@ -43,7 +43,7 @@ export function* rebuildingScoresWithout(
   return builder.finish();
 }
 
-/** Whether the selected member sorts before the given position. */
+/** Whether the member at the tree's cursor sorts before the given position. */
 function isBefore(tree: Tree, { score, key }: SortKey): boolean {
   const selectedScore = selectedScoreOf(tree);
   return selectedScore === score ? tree.isBelow(key) : selectedScore < score;

@@ -2,11 +2,12 @@ import { Bit, Queue } from '../records/entries.js';
 import { Eviction, MAX_STEPS } from './eviction.js';
 
 /**
- * Evicts the oldest entry that has a TTL. Entries without a TTL are kept in the small queue, so the search does not
- * visit them. After a policy change, both queues hold both kinds, and evictions sort them gradually.
+ * Evicts the oldest entry that has a TTL. Entries with a TTL belong in the main queue, and all others in the small
+ * queue, so that the search does not visit them. After a policy change, both queues hold both kinds, and each eviction
+ * moves some entries to the right queue.
  *
- * An entry gets another round for each access that was counted before eviction version 4. If the search finds no victim
- * within `MAX_STEPS`, the entry that expires next is evicted.
+ * An entry whose accesses were counted before eviction version 4 is skipped once for each access. If the search finds
+ * no victim within `MAX_STEPS`, the entry that expires next is evicted.
  */
 export abstract class Volatile extends Eviction {
   selectVictim(): number {

@@ -1,13 +1,14 @@
 // A node that has dropped hashed tombstones cannot tell on its own whether an old record is outdated. The sender can
 // vouch for the record by reporting which updates it had seen.
 //
-// Example: a has filled k for ten seconds, and b has evicted a million keys meanwhile. Before the result, a sends its
-// positions. They show that a has seen all updates that b has seen, except for the last three. b finds these three in
-// its log, and none of them concerns k. So b knows of no version that a did not know, and keeps the result.
-//
 // A position counts the updates seen from one origin (one run of a node). A dot is an update's issue time. A voucher is
 // a function built from the sender's positions. Given a record's stamp (the time of its write), it returns the updates
 // that the sender had not seen, or undefined if they cannot be determined.
+//
+// Example: node A spends ten seconds loading a value for key k, while node B evicts a million keys. Before A sends the
+// value, it sends its positions. They show that A has seen all updates that B has seen, except for the last three. B
+// finds these three in its log, and none of them concerns k. B therefore knows of no version that A did not know, and
+// keeps the value.
 
 import { freedNamespaceHash, keyHash, tagHash } from '../deletions/hashed-tombstones.js';
 import { Prefixes } from '../memory/prefixes.js';
@@ -48,7 +49,7 @@ export function createVoucher(
   };
 }
 
-/** The updates that this node has seen but a peer has not. */
+/** The updates that this node has seen but a peer has not. `catchUp` reads them from the log. */
 class UnseenUpdates {
   /** The tombstone hashes of these updates. */
   readonly #hashes = new Set<number>();

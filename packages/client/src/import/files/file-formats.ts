@@ -15,6 +15,7 @@ const signatures: readonly (readonly [signature: RegExp, advice: string])[] = [
   [/^377abcaf271c/, archiveAdvice('7z', '7z x')],
   // `ustar` at byte 257.
   [/^.{514}7573746172/, archiveAdvice('tar', 'tar xf')],
+  // The caller has already removed one layer of gzip, so this signature means a second layer.
   [/^1f8b/, compressionAdvice('gzip twice', 'gunzip')],
   [/^425a68/, compressionAdvice('bzip2', 'bunzip2')],
   [/^fd377a585a00/, compressionAdvice('xz', 'unxz')],

@@ -109,6 +109,10 @@ export class NodeTarget extends Target {
       if (reply instanceof ServerError) throw rejectionError(this.#wire.address, 'FLUSHALL', reply);
   }
 
+  /**
+   * Sends commands to a database, retrying on another node if the connection fails. Once this import has written, each
+   * pipeline also checks the fence, and recreates its key if necessary.
+   */
   async sendPipeline(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
     // A batch may still be pending when the import fails. It must not reconnect or recreate the fence key.
     if (this.#isReleased) throw new ClientError('aborted', 'the import has ended');
