@@ -134,7 +134,7 @@ export interface ExpiredFields {
   readonly isGone: boolean;
 }
 
-/** The entry counts for one group. */
+/** The entry counts for one group of keys, such as a Redis database. */
 export interface EntryCount {
   readonly entries: number;
   /** Number of entries with an expiry time. */

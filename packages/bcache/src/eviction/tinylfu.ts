@@ -110,6 +110,7 @@ export class TinyLfuPolicy implements Policy {
     return victim;
   }
 
+  /** Moves the window's surplus to the probation segment, and returns the slot to evict, or -1 if there is none. */
   #runAdmission(): number {
     // Surplus entries of the window move to the end of probation. The last one competes with the victim.
     let candidate = -1;
@@ -125,6 +126,7 @@ export class TinyLfuPolicy implements Policy {
     return this.#tryAdmit(candidate, victim) ? victim : candidate;
   }
 
+  /** Returns whether the candidate stays and the victim is evicted. Counts warm candidates, but moves no entry. */
   #tryAdmit(candidate: number, victim: number): boolean {
     const candidateFrequency = this.#sketch.frequency(this.#hashOf(candidate));
     const victimFrequency = this.#sketch.frequency(this.#hashOf(victim));

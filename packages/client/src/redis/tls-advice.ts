@@ -17,7 +17,10 @@ export const clusterTlsFlags: TlsFlags = {
   turnOff: 'remove the TLS flags',
 };
 
-/** The stage at which a connection failed before its first reply. */
+/**
+ * The stage at which a connection failed before its first reply: while `connecting`, after connecting without TLS
+ * (`plain`), during the TLS `handshake`, or after the handshake (`secured`).
+ */
 export type Stage = 'connecting' | 'plain' | 'handshake' | 'secured';
 
 /** Returns TLS advice for a failed connection. `code` is the socket error's code, or empty if there is none. */

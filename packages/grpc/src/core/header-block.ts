@@ -9,6 +9,7 @@ const priorityBytes = 5;
 /** The fields of a HEADERS frame, other than the header block itself. */
 export interface BlockHead {
   readonly stream: number;
+  /** Whether the frame has the END_STREAM flag. */
   readonly isEnd: boolean;
   /** The stream dependency from the frame's priority fields, or 0. */
   readonly dependsOn: number;
@@ -29,6 +30,7 @@ export class HeaderBlocks {
   /** The incomplete block, if there is one. */
   #partialBlock: { readonly head: BlockHead; readonly parts: Uint8Array[]; bytes: number } | undefined;
 
+  /** `maxBytes` is checked only when a CONTINUATION frame arrives, so it does not limit a block in a single frame. */
   constructor(maxBytes: number, onBlock: OnBlock) {
     this.#maxBytes = maxBytes;
     this.#onBlock = onBlock;

@@ -10,7 +10,10 @@ const pattern = /^newest-(\d+)$/;
 export class NewestSegment {
   readonly #fileSystem: FileSystem;
   readonly #directory: string;
-  /** The marked segment's number. 0 in a new log, and in a log from version 0.5.0 or earlier. */
+  /**
+   * The marked segment's number. 0 if there is no marker: in a new log, in a log from version 0.5.0 or earlier, or
+   * after the marker was deleted.
+   */
   sequence = 0;
 
   constructor(fileSystem: FileSystem, directory: string) {
@@ -23,6 +26,7 @@ export class NewestSegment {
     for (const name of names) this.sequence = Math.max(this.sequence, Number(pattern.exec(name)?.[1] ?? 0));
   }
 
+  /** Moves the marker to segment `sequence`. Call it only after that segment's name is durable. */
   async advance(sequence: number): Promise<void> {
     if (sequence === this.sequence) return;
     const path = `${this.#directory}/newest-${sequence}`;

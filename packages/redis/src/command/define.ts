@@ -101,7 +101,10 @@ const allFields: Readonly<Record<Field, 0>> = {
   toMessage: 0,
 };
 
-/** Gives all commands the same fields in the same order, so that V8's property accesses stay monomorphic. */
+/**
+ * Derives `isForScripts`, `runsScript` and `canBlock`, and gives all commands the same fields in the same order, so
+ * that V8's property accesses stay monomorphic.
+ */
 function withUniformShape(command: RespCommand): RespCommand {
   const { group, flags } = command;
   const derivedFields = {

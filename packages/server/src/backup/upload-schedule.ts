@@ -47,10 +47,14 @@ export class UploadSchedule {
     return Math.ceil(nowMs - (this.#waitingSinceMs ?? nowMs));
   }
 
+  /** Returns the backup's status. Like `measureLag`, it starts timing the lag if entries are waiting. */
   status(): BackupStatus {
     return { ageMs: this.measureLag(), savedAtMs: this.#context.uploader.head?.timeMs, error: this.error };
   }
 
+  /**
+   * Describes the first failing backup task, or else an object that the backup has lost. Undefined if neither exists.
+   */
   get error(): string | undefined {
     const { tasks, chain } = this.#context;
     return (

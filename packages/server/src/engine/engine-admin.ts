@@ -45,6 +45,7 @@ export class EngineAdmin implements AdminHandler {
     );
   }
 
+  /** Copies the engine's data into a snapshot. Other saves and restores are rejected until the caller closes it. */
   async saveSnapshot(): Promise<SavedSnapshot> {
     const { link, clock, logger, settings } = this.#context;
     // A cluster that restores the snapshot needs the same limit.
@@ -71,6 +72,7 @@ export class EngineAdmin implements AdminHandler {
     }
   }
 
+  /** Begins a restore. Other saves and restores are rejected until the caller closes it. */
   restoreSnapshot(): PendingRestore {
     const { cache, link, clock, logger, settings } = this.#context;
     const { maxBytes, maxValueBytes } = settings;

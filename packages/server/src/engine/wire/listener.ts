@@ -127,6 +127,10 @@ export class EngineListener {
     );
   }
 
+  /**
+   * Returns the servers that must receive a subscription. Chooses a new `#defaultNode` if the subscription needs it and
+   * there is no connection to it.
+   */
   #selectNodes(command: SubscribeCommand, name: Buffer): readonly EngineNode[] {
     if (command === 'ssubscribe') return [this.#client.requirePrimary(name)];
     const isKeyspaceChannel = name.indexOf('__key') === 0;
