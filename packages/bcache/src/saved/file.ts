@@ -33,6 +33,9 @@ const writesByPath = new Map<string, Writes>();
 /**
  * Writes chunks to a temporary file, and renames it when all are on the disk. Only the owner can read the file. If a
  * later write has already replaced the file, the newer file is kept.
+ *
+ * Each chunk must have 1 to `maxChunkBytes` bytes, because `readChunks` takes a length of 0 for the trailer and rejects
+ * longer chunks.
  */
 export async function writeChunks(path: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
   const temporaryPath = `${path}.${randomInt(2 ** 40).toString(36)}.tmp`;
