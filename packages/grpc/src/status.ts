@@ -47,7 +47,7 @@ export interface StatusError {
   readonly metadata?: { getMap(): Readonly<Record<string, string | Uint8Array>> } | undefined;
 }
 
-/** Names that a handler cannot set as trailers, because the transport uses them. */
+/** Names that the transport uses, which are dropped from a handler's trailers. Matches only lowercase names. */
 const reservedTrailerPattern = /^(grpc-(status|message)$|:|content-type$|te$|connection$|transfer-encoding$)/;
 
 /** A header value must not begin or end with a space (RFC 9113 §8.2.1). */

@@ -80,7 +80,10 @@ export function applyUpdate(
   }
 }
 
-/** Increments an integer value. A missing entry counts as 0. */
+/**
+ * Increments an integer value. A missing entry counts as 0, and is created with the expiry time `newExpiresAtMs`. An
+ * existing entry keeps its expiry time.
+ */
 function add(entry: Entry | undefined, amount: bigint, newExpiresAtMs: number): Outcome {
   const value = entry ? parseInteger(bareValue(entry)) : 0n;
   if (value === undefined) return notInteger;

@@ -50,6 +50,7 @@ export class Wire {
   interceptReply: ((reply: ServerReply) => boolean) | undefined;
   /** If set, it receives all bytes, and replies are not parsed. It can throw to close the connection. */
   onBytes: ((chunk: Buffer) => void) | undefined;
+  /** Called by every `close`, so it can run more than once for one connection, always with the same `failure`. */
   onClose: ((failure: ConnectionLostError) => void) | undefined;
 
   /** Connects and authenticates. Rejects with a `ClientError`. `signal` ends the attempt. */

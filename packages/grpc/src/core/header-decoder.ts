@@ -135,7 +135,10 @@ export class HeaderDecoder {
     return entry;
   }
 
-  /** Decodes an integer (RFC 7541 §5.1). Refuses values above 2^28, which exceed all limits here. */
+  /**
+   * Decodes an integer (RFC 7541 §5.1). Rejects more than four continuation bytes, which allows values up to about
+   * 2^28. That exceeds all limits here.
+   */
   #readInteger(prefixBits: number): number {
     const mask = (1 << prefixBits) - 1;
     let value = this.#bytes[this.#at++]! & mask;

@@ -241,7 +241,10 @@ export class SegmentStore {
     if (this.#mayWaitForSpace) this.#prepareSpare();
   }
 
-  /** Removes the oldest segments, if they contain no entries above `index`. */
+  /**
+   * Removes the oldest segments, if they contain no entries above `index`. A segment is kept until the next segment has
+   * a frame. The files are deleted in the background.
+   */
   removeUpTo(index: number): void {
     const { fileSystem, logger } = this.#options;
     while (this.#segments.length > 1 && this.#segments[1]!.hasFrame && this.#segments[0]!.maxIndex <= index) {
@@ -353,7 +356,10 @@ export class SegmentStore {
     });
   }
 
-  /** Repeats `write` while it fails because the disk is full or the process has too many open files. */
+  /**
+   * Repeats `write` while it fails because the disk is full or the process has too many open files. Throws instead
+   * while the log is opening or closing (see `#mayWaitForSpace`).
+   */
   async #retryUntilSpace<T>(write: () => Promise<T>): Promise<T> {
     const { logger, directory } = this.#options;
     let isBlocked = false;

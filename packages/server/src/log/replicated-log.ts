@@ -151,6 +151,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
     return this.#isSettled;
   }
 
+  /** See `ReplicatedLog.settled`. On an unsettled leader, the first call starts a barrier that later calls share. */
   settled(): Promise<void> | undefined {
     if (this.#isSettled || this.#leader !== this.id) return undefined;
     if (this.#settleBarrier) return this.#settleBarrier;

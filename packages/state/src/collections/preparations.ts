@@ -86,6 +86,7 @@ class Preparation {
     return this.#result;
   }
 
+  /** Frees the collection of an unused result. Call it only after the preparation is done. */
   discard(): void {
     if (this.#result?.collection) this.#store.discard(this.#result.collection);
   }
@@ -164,7 +165,10 @@ export class Preparations {
     return true;
   }
 
-  /** Finishes and removes an update's preparation. Returns its result, or undefined if it is missing or stale. */
+  /**
+   * Finishes and removes an update's preparation, and returns its result. Returns undefined if the preparation is
+   * missing, stale or has no result. A stale preparation stays in the list until its remaining steps have run.
+   */
   take(store: Store, key: Uint8Array, update: ItemsUpdate, stampMs: number): Prepared | undefined {
     if (this.#preparations.length === 0 || !this.#preparations.some((preparation) => equalBytes(preparation.key, key)))
       return undefined;

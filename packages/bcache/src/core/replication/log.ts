@@ -51,7 +51,7 @@ export class UpdateLog {
 
   /**
    * Returns the lowest sequence number from which the log has every update up to `seen`, or `seen + 1` if there is
-   * none.
+   * none. Remembers that range, so that the next call need not scan it again.
    */
   reach(origin: string, seen: number): number {
     const log = this.#origins.get(origin);
@@ -74,7 +74,8 @@ export class UpdateLog {
   }
 
   /**
-   * Returns the batches that cover sequence numbers `from` to `to`, limited to `maxBytes` but with at least one batch.
+   * Returns the stored batches that overlap sequence numbers `from` to `to`, up to a total of `maxBytes`. The first
+   * batch is returned even if it is larger. The result can be empty or have gaps; `reach` tells what the log has.
    */
   range(origin: string, from: number, to: number, maxBytes: number): Batch[] {
     const batches = this.#origins.get(origin)?.batches ?? new BatchList();

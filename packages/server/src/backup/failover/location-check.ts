@@ -131,7 +131,10 @@ export class LocationCheck {
     this.#saveAndWarn();
   }
 
-  /** Updates the member sets from gossip and the Raft configuration. Returns the members to check. */
+  /**
+   * Updates the member sets from gossip and the Raft configuration, and starts connecting to the members that need a
+   * check. Returns those that are connected and support object lookups.
+   */
   #updatePeers(): number[] {
     const { group, localNode, node } = this.#context;
     const { voters, learners } = group.log.status().confState;
