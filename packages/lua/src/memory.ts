@@ -64,6 +64,7 @@ export class Memory {
     return this.doubles[slot >> 3]!;
   }
 
+  /** Returns the value of the boolean in a slot. The caller must have checked the type. */
   isTrueAt(slot: number): boolean {
     return this.word(slot) !== 0;
   }
@@ -86,7 +87,8 @@ export class Memory {
   }
 
   /**
-   * Pushes an element from the array part of the table at `index`. Returns false if `position` is outside that part.
+   * Pushes an element from the array part of the table at `index`. `position` must be at least 1. Returns false if it
+   * is past the end of that part.
    */
   protected tryPushArrayItem(L: State, index: number, position: number): boolean {
     const address = this.word(this.slot(L, index));

@@ -66,8 +66,8 @@ export function claimHeap(): void {
 
 /**
  * Whether a large request may continue to allocate. It must leave room to encode and apply its result, because V8 ends
- * the process when the heap is full. Collects garbage before returning false. Always true unless `claimHeap` was
- * called, because the size of an application's heap says nothing about a request.
+ * the process when the heap is full. If the heap usage is high, collects garbage first, whatever the result. Always
+ * true unless `claimHeap` was called, because the size of an application's heap says nothing about a request.
  */
 export function hasHeapRoom(): boolean {
   if (!ownsHeap || process.versions['bun']) return true;

@@ -39,8 +39,9 @@ export function createMessageReader(maxBytes: number, onMessage: (message: Uint8
 }
 
 /**
- * Encrypts and decrypts the frames of one stream with AES-256-GCM. The nonce is the number of the frame, so a lost,
- * repeated or reordered frame cannot be decrypted. Each stream has its own key, so no nonce is used twice.
+ * Encrypts or decrypts the frames of one direction of a stream with AES-256-GCM. `seal` and `open` advance the same
+ * counter, so use only one of them on each object. The nonce is the number of the frame, so a lost, repeated or
+ * reordered frame cannot be decrypted. Each direction must have its own key, so that no nonce is used twice.
  */
 export class FrameCipher {
   readonly #key: Buffer;

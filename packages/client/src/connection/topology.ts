@@ -106,7 +106,7 @@ export class Topology {
     );
   }
 
-  /** Whether `pick` would return a server that is not in `triedLinks`. */
+  /** Whether `pick` would return a server that is not in `triedLinks`. Creates links that do not exist yet. */
   hasUntried(triedLinks: ReadonlySet<Link>): boolean {
     return [...this.#usableAddresses(), ...this.#options.seeds].some((address) => !triedLinks.has(this.link(address)));
   }
@@ -221,6 +221,7 @@ export class Topology {
     this.#links.delete(address);
   }
 
+  /** Returns the next link for which `isWanted` is true, and advances the round-robin index past it. */
   #roundRobin(addresses: readonly string[], isWanted: (link: Link) => boolean): Link | undefined {
     for (let i = 0; i < addresses.length; i++) {
       const link = this.link(addresses[(this.#roundRobinIndex + i) % addresses.length]!);

@@ -66,7 +66,8 @@ export class HeaderEncoder {
 
   /**
    * Encodes a block. `status` is the HTTP status, or 0 for requests and trailers. `others` holds further headers as
-   * alternating names and values. The caller must not modify the arguments or the result.
+   * alternating names and values. The caller must not modify the arguments or the result. A block can change the peer's
+   * table, so the caller must send all blocks in the order in which they were encoded.
    */
   encode(status: number, fixed: readonly FixedHeader[], others: readonly string[] = []): readonly number[] {
     // A block that announces a table size must not be repeated.

@@ -294,6 +294,7 @@ function isZero(bytes: Uint8Array, from: number, to: number): boolean {
   return true;
 }
 
+/** Returns the offset of the last nonzero byte after `from`, or `from` if there is none. */
 function lastNonZero(bytes: Uint8Array, from: number): number {
   let at = bytes.length - 1;
   while (at > from && bytes[at] === 0) at--;

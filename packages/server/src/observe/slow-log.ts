@@ -77,7 +77,7 @@ export class SlowLog {
     this.#remember(slowRequest);
   }
 
-  /** The slowest requests of the last ten minutes, slowest first. */
+  /** Calls `expire`, and returns the slowest requests of the last ten minutes, slowest first. */
   slowest(): readonly SlowRequest[] {
     this.expire();
     return this.#slowest;

@@ -136,7 +136,10 @@ function unpackStatus(bits: number, vouchesSince: number): Status {
   return vouchesSince === 0 ? status : { ...status, vouchesSince };
 }
 
-/** Each entry ends with its readiness or, if its origin is empty, with the packed status. */
+/**
+ * Each entry ends with its readiness or, if its origin is empty, with the packed status. In the latter case, its `dot`
+ * holds the status's `vouchesSince` (see `statusEntry`).
+ */
 const entries: Field<readonly PositionEntry[]> = {
   write: (writer, list) => {
     if (list.length > maxEntries)

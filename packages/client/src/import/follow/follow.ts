@@ -280,6 +280,7 @@ export class Follower {
     await compareSides({ ...this.#options, source, copyChanges, signal: this.#cancelSignal });
   }
 
+  /** Displays the lag once the initial copy is complete. Also updates `#copiedChangeCount` and `#changedAtMs`. */
   #showLag(): void {
     const { mirror, display } = this.#options;
     if (this.#syncedUntilMs === undefined) return;

@@ -59,6 +59,10 @@ export class ObjectLookup {
     else if (this.#pending.get(from)?.name === name) this.#pending.get(from)!.settle(kind);
   }
 
+  /**
+   * Looks up the object and sends the result. Ignores the request if another from the same member is in progress, in
+   * which case the member's request times out.
+   */
   async #reply(to: number, name: string): Promise<void> {
     if (this.#activeRequesters.has(to)) return;
     this.#activeRequesters.add(to);
