@@ -13,8 +13,9 @@ export function startupLine(
   redis: EmbeddedRedis,
   maxBytes: number | undefined,
 ): string {
-  // Only the first key encrypts, and `none` stands for no encryption.
-  const isEncrypted = !/^(none\b|$)/.test(String(backupKey));
+  // Commas and whitespace separate the keys. Only the first key encrypts, and `none` stands for no encryption.
+  const [firstKey = 'none'] = String(backupKey).match(/[^\s,]+/) ?? [];
+  const isEncrypted = firstKey !== 'none';
   return [
     `Redis at ${formatAddress(host || redis.host, redis.port)}`,
     dataDir ? `data in ${resolve(dataDir)}` : `data ${backup ? '' : 'only '}in memory`,
