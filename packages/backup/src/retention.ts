@@ -52,9 +52,12 @@ export async function prune(archive: Archive, head: Head, retention: RetentionOp
 }
 
 /**
- * Computes a snapshot's proven age, which excludes the longest gap in the timeline that the caller has not observed
- * itself. A clock that is a month ahead looks like a month of downtime. If that gap counted, such an instance would
- * delete the whole history at startup. `gapStartIndex` is the index of the moment at which that gap starts.
+ * Computes how old a snapshot is known to be, even if this machine's clock is wrong. A clock that is a month ahead
+ * looks like a month of downtime, and would make the instance delete the whole history at startup. The proven age
+ * therefore excludes the longest gap between moments that the caller has not observed itself, unless the backup is
+ * full.
+ *
+ * `moments` must be sorted by sequence number. `gapStartIndex` is the index of the moment at which that gap starts.
  */
 function ageOf({ sequence }: Moment, moments: readonly Moment[], { nowMs, uptimeMs, isFull }: RetentionOptions) {
   let laterMs = nowMs;

@@ -83,8 +83,8 @@ export class SharedDirectory {
   }
 
   /**
-   * Returns the stored node ID, or generates one that starts with `prefix`. The ID is tied to the directory, because
-   * containers' host names and addresses change.
+   * Returns the stored node ID, or generates one that starts with `prefix`. This method does not store a generated ID.
+   * The ID is tied to the directory, because containers' host names and addresses change.
    */
   readOrCreateNodeId(prefix: string): string {
     return readStoredName(this.path) ?? `${prefix}-${randomBytes(4).toString('hex')}`;

@@ -9,8 +9,8 @@ export interface PostponedCall {
 }
 
 /**
- * Thrown by `UnaryCall.admit` if there is no memory for the response. The handler must pass it to its callback as the
- * error. It is called again when there is memory.
+ * Thrown by `UnaryCall.admit` if there is no memory for the response. The handler must pass this error to its callback.
+ * The server runs the handler again once memory is available.
  */
 export class ResponsePostponed extends Error {
   override readonly name = 'ResponsePostponed';

@@ -45,7 +45,7 @@ export interface RaftStatus {
   readonly appliedTerm: number;
   readonly firstIndex: number;
   readonly lastIndex: number;
-  /** The term of the entry at `lastIndex`. 0 if there is none. */
+  /** The term of the entry at `lastIndex`. It is 0 if there is no such entry, or if the node has not started yet. */
   readonly lastTerm: number;
   /** The membership as of `appliedIndex`. */
   readonly confState: ConfState;
@@ -129,7 +129,10 @@ export interface RaftEvents {
   fatal: [RaftError];
 }
 
-/** Builds a node's status. `core` is undefined until the node has started. */
+/**
+ * Builds a node's status. `core` is undefined until the node has started. `state` holds the index, term and membership
+ * that the state machine has reached.
+ */
 export function describeStatus(
   id: NodeId,
   core: Status | undefined,

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Owner, readOwnerFile } from './data-directory.js';
 
+/** The contents of a node's file in the registry. `questions` describes the node's query port. */
 export interface LocalNodeEntry extends Required<Pick<Owner, 'pid' | 'address' | 'questions'>> {
   readonly cwd: string;
   readonly dataDir: string | undefined;

@@ -48,7 +48,10 @@ export class PeerWatch {
       for (const peer of stateByPeer.keys()) if (!peers.includes(peer)) stateByPeer.delete(peer);
   }
 
-  /** Calls `onSilent` if the peer sends no reply for `limitMs`. Returns a function that cancels the watch. */
+  /**
+   * Pings the peer periodically, and calls `onSilent` if it sends no reply for `limitMs`. The `onSilent` option is
+   * called first, unless the peer was already silent. Returns a function that cancels the watch.
+   */
   watch(peer: string, limitMs: number, onSilent: () => void): () => void {
     const { clock } = this.#options;
     let replyCount = this.#replyCounts.get(peer);

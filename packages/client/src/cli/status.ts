@@ -18,6 +18,7 @@ const unknownName = '-';
 
 /** The information that `dcache-client status` prints. */
 export interface ClusterStatus {
+  /** One entry per queried server: its own view of the cluster, or the error that the query returned. */
   readonly views: readonly ReportedView[];
   /** The members that were not queried, because the node does not report their addresses. */
   readonly unqueried?: readonly string[];

@@ -140,7 +140,10 @@ export abstract class Endpoint<Owner> {
     return stream.waitingBytes === 0;
   }
 
-  /** Sends `prefix` and `bytes`, in one frame if possible. Unlike `bytes`, `prefix` may be modified afterwards. */
+  /**
+   * Sends `prefix` and `bytes`, in one frame if possible, and ends the message if `isEnd` is set. Unlike `bytes`,
+   * `prefix` may be modified afterwards. Returns false if any data had to be queued.
+   */
   sendPrefixed(stream: Stream<Owner>, prefix: Uint8Array, bytes: Uint8Array, isEnd = false): boolean {
     if (!this.isOpen(stream)) return true;
     stream.isLocalEnded = isEnd;

@@ -52,7 +52,7 @@ export class Unpacker {
     const inputAddress = vm.c.luaL_checklstring(L, 1, /* lengthPointer */ 0);
     const length = vm.lengthAt(vm.slot(L, 1));
     const unpacksAll = limit === 0 && offset === 0;
-    // Redis's messages show only the low 32 bits.
+    // These messages match Redis's, which show only the low 32 bits of the offset, and the input length as the limit.
     if (offset < 0 || limit < 0)
       vm.fail(L, `Invalid request to unpack with offset of ${offset | 0} and limit of ${length}.`);
     if (offset > length) vm.fail(L, `Start offset ${offset | 0} greater than input length ${length}.`);

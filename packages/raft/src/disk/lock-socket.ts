@@ -20,6 +20,7 @@ const maxAddressBytes = 103;
  */
 const noListenerCodes = new Set(['ENOENT', 'ECONNREFUSED', 'ENOTSOCK']);
 
+/** Returns the socket's file name. `token` identifies the lock owner, so that each owner has its own socket. */
 const socketName = (token: string): string => `lock.${token}.sock`;
 
 /** Listens until the returned function is called. Returns undefined if the file system does not support sockets. */

@@ -40,7 +40,10 @@ export interface TrackingOptions {
 
 /** An invalidation, which NOLOOP may hold back until it is known whether the client itself caused it. */
 interface Invalidation {
-  /** The changed key, or undefined for all keys. */
+  /**
+   * The changed key as a Latin-1 string, or undefined for all keys. It includes the database prefix, except in BCAST
+   * mode.
+   */
   readonly name: string | undefined;
   /** The revision of the write that caused the invalidation, or `noRevision`. */
   readonly revision: number;

@@ -105,7 +105,10 @@ export class Gossip {
     }
   }
 
-  /** Adds claims first, then messages of the upper layer if there is space. */
+  /**
+   * Moves queued messages into a packet. Claims about members (alive, suspect or dead) come first. The delegate's
+   * broadcasts, such as Serf's events and queries, use the remaining space.
+   */
   #fillPacket(into: SwimMessage[], budgetBytes: number): void {
     const { queue, delegate } = this.#context;
     const usedBytes = queue.take(

@@ -10,7 +10,9 @@ const windowBytes = 65_536;
 export class ThreadCall implements RelayEnd {
   readonly #call: RelayedCall | undefined;
   readonly #onEnd: () => void;
+  /** Response bytes that were sent to the I/O thread, but that it has not acknowledged yet. */
   #unacknowledgedBytes = 0;
+  /** Total response bytes that the I/O thread has acknowledged. The gRPC server reads this as the call's `progress`. */
   #acknowledgedBytes = 0;
 
   /**
@@ -48,6 +50,7 @@ export class ThreadCall implements RelayEnd {
         send(['finished', id, error && statusOf(error)]);
         onEnd();
       },
+      // Acknowledge request bytes that the handler has processed, so that the client can send more.
       consume: (bytes) => send(['accepted', id, bytes]),
     });
   }

@@ -3,7 +3,7 @@ import type { JoinReason, Seeker } from '@dcache/serf';
 import { announcementOf } from './announcement.js';
 import type { Gossip } from './gossip.js';
 
-/** One live address leads to the whole gossip pool, so a record needs only a few. */
+/** Maximum number of addresses in a backup record's list. One live address is enough to reach the whole gossip pool. */
 const maxAddresses = 8;
 /** The timeout for one attempt, and the initial and maximum retry delays. */
 const retryOptions = { tryMs: 2_000, firstWaitMs: 250, lastWaitMs: 1_000 };

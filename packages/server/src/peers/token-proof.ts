@@ -13,7 +13,9 @@ import { type PeerKeys, proofBytes, prove, verifyProof } from './peer-proof.js';
 
 /** What both sides have sent so far, and the nonces in it. */
 export interface Exchange {
+  /** The nonce from the dialer's hello. */
   readonly dialNonce: Uint8Array;
+  /** The nonce from the acceptor's hello response. */
   readonly answerNonce: Uint8Array;
   readonly transcript: Uint8Array;
 }

@@ -25,8 +25,9 @@ interface Session {
 }
 
 /**
- * Replicated state: the replies for each client session, so that a retried write is applied once (thesis §6.3). All
- * times are log time, so every node deletes a session at the same log entry.
+ * Stores the replies for each client session, so that a retried write is applied only once (Ongaro's Raft thesis,
+ * §6.3). The table is part of the replicated state. All times are log time, so every node deletes a session at the same
+ * log entry.
  */
 export class SessionTable {
   /** Sessions by ID, least recently used first. */
@@ -55,7 +56,11 @@ export class SessionTable {
     return session !== undefined;
   }
 
-  /** Runs `apply` at most once for each write. A retry gets the stored reply. */
+  /**
+   * Runs `apply` at most once for each write. A retry gets the stored reply. Returns `sessionExpired` without running
+   * `apply` if the session is unknown, has expired or has too many replies, or if the write's reply was already
+   * deleted.
+   */
   once(stamp: SessionStamp, nowMs: number, apply: () => Reply): Reply {
     const session = this.#sessions.get(stamp.session);
     if (!session || nowMs - session.lastUsedMs > session.ttlMs) {

@@ -58,7 +58,10 @@ export const EntryBit = {
 /** The index of a policy is its number in the snapshot. */
 export const POLICIES: readonly EvictionPolicy[] = ['none', 'fifo', 'sieve', 's3fifo', 'volatile'];
 
-/** Maximum size of a payload, in bytes. Writers stay far below it, unless a key exceeds its limit: see `Damage`. */
+/**
+ * Maximum size of a payload, in bytes. Payloads are normally far smaller. The limit leaves room for a key that exceeds
+ * the key size limit, which snapshots of earlier versions can contain.
+ */
 const MAX_PAYLOAD_BYTES = 65 << 20;
 /** Values up to this size are in the payload of their entry. Larger ones follow in parts. */
 export const MAX_WHOLE_VALUE_BYTES: number = 64 * 1024;

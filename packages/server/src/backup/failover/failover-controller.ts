@@ -156,8 +156,9 @@ export class FailoverController {
   }
 
   /**
-   * Claims the backup (see `startFromBackup`). If a standby fails to do so, its state may be partly restored, so this
-   * node is replaced with an empty one. A new process fails to start instead, unless another cluster claimed first.
+   * Claims the backup, and returns false if it was empty (see `startFromBackup`). If a standby's claim fails, its state
+   * may be partly restored, so this node is replaced with an empty one. A new process fails to start instead, unless
+   * another cluster claimed first.
    */
   async claimBackup(cluster: string): Promise<boolean> {
     const { group, tasks, timing, clock } = this.#context;
@@ -387,6 +388,7 @@ export class FailoverController {
   #retire(cause: RetirementCause): void {
     const { tasks, logger } = this.#context;
     const hasServedClients = !this.#isNewProcess;
+    // `isSaved` is a promise. The node enters standby immediately, and `#leaveRetirement` awaits the result.
     const isSaved = retireNode(this.#context, this.#handover, cause, hasServedClients).catch((err: unknown) => {
       logger.error({ err }, 'the log of the replaced cluster did not shut down cleanly');
       return false;
