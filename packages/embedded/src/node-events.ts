@@ -20,6 +20,10 @@ export class EventFeed {
       if (event.kind !== 'backup' || socket.writableLength < maxUnreadBytes) socket.write(line);
   }
 
+  /**
+   * Sends all future events to `socket`. First replays the latest event of each kind, if it was published at or after
+   * the wall clock time `sinceMs`.
+   */
   subscribe(socket: Socket, sinceMs: number): void {
     this.#subscribers.add(socket);
     socket.once('end', () => socket.destroy()).once('close', () => this.#subscribers.delete(socket));
@@ -27,7 +31,10 @@ export class EventFeed {
   }
 }
 
-/** Subscribes to the hosting process's node events, starting from `sinceMs` and continuing until that node stops. */
+/**
+ * Subscribes to the hosting process's node events, starting from `sinceMs` and continuing until that node stops.
+ * Connection errors and exceptions thrown by `onEvent` are ignored.
+ */
 export function followEvents({ port, key }: QuestionPort, sinceMs: number, onEvent: (event: NodeEvent) => void): void {
   const socket = connect(port, '127.0.0.1').on('error', () => {});
   socket.write(`${key} events ${sinceMs}\n`);

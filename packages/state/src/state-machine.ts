@@ -121,14 +121,18 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     return this.#content.revision;
   }
 
-  /** Continues the revision numbers of a state that this one replaces. Only for unreplicated state. */
+  /**
+   * Sets the revision, so that numbering continues from a state that this one replaces. This bypasses the log, so call
+   * it only on a state that no other node shares.
+   */
   continueAfter(revision: number): void {
     this.#content.revision = revision;
   }
 
   /**
-   * Moves log time backwards. Only for unreplicated state. If `keepsTtls` is set, keys keep their remaining TTL
-   * instead of their absolute expiry time.
+   * Moves log time backwards, and discards all sessions and idempotency keys. If `keepsTtls` is set, keys keep their
+   * remaining TTL instead of their absolute expiry time. This bypasses the log, so call it only on a state that no
+   * other node shares.
    */
   setTimeBack(stampMs: number, keepsTtls: boolean): void {
     this.store.setTimeBack(stampMs, keepsTtls ? this.stampMs - stampMs : 0);

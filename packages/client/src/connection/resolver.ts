@@ -17,7 +17,11 @@ export class Resolver {
     this.#host = host;
   }
 
-  /** Calls `listener` with the addresses, and again if a slow lookup completes. It replaces the previous listener. */
+  /**
+   * Looks up the host, and calls `listener` with its addresses. If the lookup is slow or was already running, the
+   * listener first receives the previous addresses, if any. If the lookup fails, it receives the previous addresses and
+   * the error. Only the listener of the latest call receives the lookup's result.
+   */
   resolve(listener: Listener): void {
     if (isIP(this.#host) !== 0) return listener([this.#host]);
     const reportLastAddresses = (): void => {

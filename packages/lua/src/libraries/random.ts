@@ -20,8 +20,8 @@ export class Rand48 {
   #isSeeded = false;
 
   /**
-   * Seeds the generator. If `seed` is undefined, `next` picks a random seed on first use, which most scripts never
-   * reach.
+   * Seeds the generator. If `seed` is undefined, the first call to `next` picks a random seed. This is deferred because
+   * most scripts use no random numbers.
    */
   seed(seed: number | undefined): void {
     this.#isSeeded = seed !== undefined;

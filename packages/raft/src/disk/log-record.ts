@@ -42,7 +42,10 @@ export function writeEntryIdRecord(writer: ByteWriter, type: 'reset' | 'base', i
   writer.u8(Tag[type]).varint(index).varint(term);
 }
 
-/** Calls `onRecord` for each record of a frame. Throws the `RaftError` `corrupt` with the position of the error. */
+/**
+ * Calls `onRecord` for each record of a frame. For an entry, `offset` and `length` locate its record within `payload`.
+ * Invalid data throws the `RaftError` `corrupt`, whose message starts with `location`.
+ */
 export function readRecords(payload: Uint8Array, location: string, onRecord: (record: LogRecord) => void): void {
   const reader = new ByteReader(payload);
   try {

@@ -15,7 +15,10 @@ export class LeaderTransfer {
     return this.#waiter !== undefined;
   }
 
-  /** Resolves when `succeed` is called. Rejects with `busy` after the timeout. */
+  /**
+   * Starts waiting for a transfer. The caller must first check that none is in progress. Resolves when `succeed` is
+   * called, and rejects when `fail` is called, or with `busy` at the first `tick` after the timeout.
+   */
   begin(timeoutMs: number): Promise<void> {
     this.#deadlineMs = this.#clock.monotonicMs() + timeoutMs;
     return new Promise((resolve, reject) => {

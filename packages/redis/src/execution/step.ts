@@ -234,7 +234,8 @@ export function prepareTransaction(step: Step, queue: readonly QueuedCommand[], 
     hasRead ||= member.kind === 'read';
     isTask ||= (!member.isDone && member.kind !== 'write' && member.kind !== 'read') || mayNeedTask(member);
   }
-  // Mixing reads and writes needs a task: a read in a batch can miss its position, but EXEC must return every reply.
+  // A transaction with both reads and writes must run as a task. A write batch cannot guarantee that a read runs at its
+  // position between the writes, but EXEC must return a reply for every command.
   if (isTask || (hasWrite && hasRead)) step.kind = 'task';
   else step.kind = hasWrite ? 'write' : 'alone';
   return step;

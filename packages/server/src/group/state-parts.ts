@@ -10,8 +10,11 @@ import { PeriodicTasks } from './periodic-tasks.js';
 
 export interface StateParts {
   readonly log: RaftReplicatedLog;
+  /** This node's own clock. */
   readonly timeSource: TimeSource;
+  /** Tracks the voters' clocks, so that log time can follow the time on which they agree. */
   readonly voterClocks: VoterClocks;
+  /** Log time, the clock that all nodes share. */
   readonly time: LogTime;
   readonly periodicTasks: PeriodicTasks;
   readonly stateMachine: CacheStateMachine;

@@ -67,8 +67,8 @@ export class FanOut {
   }
 
   /**
-   * Sends new batches to all followers at once, so that on every connection a message precedes any later write by its
-   * publisher.
+   * Sends new batches to all followers in one synchronous pass, so that on every connection a message precedes any
+   * later write by its publisher.
    */
   flush(): void {
     for (const [id, progress] of this.#followers) this.#sendNewBatches(id, progress);

@@ -67,7 +67,7 @@ export class ExpiryTree {
     return this.#times.allocatedBytes + chunks * CHUNK_NODES * NODE_BYTES;
   }
 
-  /** The entry that expires next, or 0. */
+  /** The ID of the entry that expires next, or 0 if no entry expires. No entry has the ID 0. */
   get first(): number {
     return this.#levels.at(-1)!.winners[0]![0]!;
   }

@@ -6,8 +6,9 @@ import type { RespClient } from '../../command/command.js';
 const maxUnreadBytes = 262_144;
 /** Larger data is sent in pieces of this size, so that the client's pace is checked between them. */
 const maxPieceBytes = 262_144;
-/** How often to poll a slow client, and how long it may stall before its copy is aborted. */
+/** How often to check whether a slow client has read its output. */
 const pollIntervalMs = 5;
+/** The copy is aborted if the client's unread output stays above `maxUnreadBytes` for this long. */
 const maxStalledMs = 60_000;
 
 /**

@@ -6,6 +6,9 @@ import { keepAliveEndingOf } from './responses.js';
 import type { HttpService, HttpServiceOptions } from './service.js';
 import { HttpSetFastPath } from './set-fast-path.js';
 
+/**
+ * The options of `createFastPath`. The plain path is the fast path, which serves simple requests without `node:http`.
+ */
 export interface PlainPathOptions
   extends HttpServiceOptions,
     Pick<HttpFastPathOptions, 'resources' | 'idleMs' | 'handOver' | 'shouldServe'> {

@@ -3,7 +3,7 @@ import type { Lane } from './lane.js';
 /** Maximum number of idle connections per pool. */
 const maxIdle = 16;
 
-/** A pool of connections for work that needs exclusive use of a connection. */
+/** A pool of lanes (connections to the engine) for work that needs exclusive use of a connection. */
 export class LanePool {
   readonly #openLane: () => Lane;
   readonly #idle: Lane[] = [];
@@ -28,6 +28,7 @@ export class LanePool {
     }
   }
 
+  /** Closes the idle connections. Connections that are in use stay open. */
   close(): void {
     for (const lane of this.#idle) lane.close();
   }
