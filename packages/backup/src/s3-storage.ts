@@ -64,7 +64,8 @@ export class S3Storage implements ObjectStorage {
       for (const key of xmlElementTexts(xml, 'Key')) {
         // Skip the empty object that web consoles create to represent a directory.
         if (key === prefix) continue;
-        if (key <= lastKey || !key.startsWith(prefix)) throw invalidListing('is not sorted');
+        if (key <= lastKey || !key.startsWith(prefix))
+          throw invalidListing('has keys that are out of order or outside the prefix');
         lastKey = key;
         yield key.slice(prefix.length);
       }

@@ -450,7 +450,7 @@ test('an error names the invalid option and its valid values', () => {
   refused({ timeoutMs: 0 }, /timeoutMs is 0; it must be an integer from 1/);
   refused({ maxPendingWrites: 5_000 }, /from 1 to 4000/);
   refused({ token: 'a b' }, /token .*; it must be/);
-  refused({ tls: { cert: 'x' } }, /both or neither/);
+  refused({ tls: { cert: 'x' } }, /tls\.cert and tls\.key must be set together/);
 });
 
 test('too many keys are refused before anything is sent', async () => {

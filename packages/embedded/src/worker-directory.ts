@@ -29,7 +29,7 @@ export async function prepareWorkerDirectory(listen: string | undefined): Promis
   if (!stats.isDirectory() || (uid !== undefined && stats.uid !== uid))
     throw new StartError(
       'foreign',
-      `${parent} belongs to another user, so the workers cannot store their data there; set ` +
+      `${parent} is not a directory owned by this user, so the workers cannot store their data there; set ` +
         `${settingName('data-dir')}`,
     );
   const namespace = await readlink('/proc/self/ns/pid').catch(() => '');

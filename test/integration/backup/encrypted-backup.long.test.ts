@@ -73,7 +73,10 @@ test('encryption is enabled, rotated and disabled, and the latest state then nee
     assert.equal(site.count('snapshots'), snapshots + 1);
   }
   const { code, stdout } = await client('', 'backup-check', site.s3.url('p'));
-  assert.match(stdout, /none of \d+ objects damaged; \d+ older objects require a missing backup key/);
+  assert.match(
+    stdout,
+    /none of \d+ objects damaged; \d+ older objects are encrypted with a backup key that was not supplied/,
+  );
   assert.equal(code, 0);
   const pruning = await site.start('pruning', { backupRetentionMs: 1_000 });
   await eventually('the objects of removed keys are deleted', () => site.count('snapshots') === 1);
@@ -106,7 +109,9 @@ test('a leader begins to encrypt when the last member without the key has left',
   const options = { join: [old.addr], backupKey: [newKey, 'none'] };
   const nodes = await Promise.all(['a', 'b'].map((id) => site.start(id, options)));
   await old.transferLeadership();
-  await eventually('the leader warns', () => nodes.some(({ log }) => /stays unencrypted, because node old/.test(log)));
+  await eventually('the leader warns', () =>
+    nodes.some(({ log }) => /is still unencrypted, because node old/.test(log)),
+  );
   assert.equal((await client('', 'backup-check', site.s3.url('p'))).code, 0);
   await old.stop();
   await eventually(

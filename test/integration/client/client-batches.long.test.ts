@@ -202,7 +202,7 @@ test('an oversized or malformed batch is rejected and has no effect', async (t) 
     [times(1_025, () => remove), /1025 calls/],
     [[remove, ...times(4, () => manyKeys)], /4097 keys/],
     [[remove, ...times(100, () => wide)], /would read \d+ bytes/],
-    [[remove, { ...remove, request: { case: undefined } }], /call 1 .* no request/],
+    [[remove, { ...remove, request: { case: undefined } }], /call 1 .* missing or unsupported request/],
     [[remove, v1BatchCall('delete', stamped)], /call 1 .* own session/],
     [[{ ...remove, metadata: ['name'] }], /call 0 .* without a value/],
   ];

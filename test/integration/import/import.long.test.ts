@@ -196,7 +196,7 @@ describe('an import', { skip: noRedis }, () => {
     await ends(start(t, `redis://127.0.0.1:${await freePort()}`, '--replace'), 5);
     assert.match(
       await ends(start(t, `redis://127.0.0.1:${cluster.nodes[0]!.rpcPort}`, '--replace'), 1),
-      /delete the source/,
+      /cannot use --replace: .* may belong to the target cluster/,
     );
     assert.match(await ends(start(t, engine.file, '--replace', '--addr', engine.url.slice(8)), 1), /not a dcache node/);
     for (const url of ['redis://:secret@/x', 'redis+tls://:secret@127.0.0.1'])
@@ -412,13 +412,16 @@ describe('an import', { skip: noRedis }, () => {
     assert.match(await ends(start(t, engine.url, '--replace'), 0), /2 function libraries.*compared 2 keys/s);
     assert.deepEqual([await ours.fcall('one', 0), await ours.fcall('two', 0)], [1, 2]);
     await to.function('LOAD', library('one', 3));
-    assert.match(await ends(start(t, engine.url, '--replace'), 7), /skipped the library one because its code differs/);
+    assert.match(
+      await ends(start(t, engine.url, '--replace'), 7),
+      /the library one differs on \S+, so only the first version found is copied/,
+    );
   });
 
   test('deletes nothing for a replica that has never synchronized', async (t) => {
     const { engine } = await source(t, ['--replicaof', '127.0.0.1', `${await freePort()}`]);
     await ours.set('a', '1');
-    assert.match(await ends(start(t, engine.url, '--replace'), 4), /no link to its primary/);
+    assert.match(await ends(start(t, engine.url, '--replace'), 4), /is not connected to its primary/);
     assert.equal(await ours.get('a'), '1');
   });
 

@@ -12,7 +12,7 @@ const remedies: Readonly<Record<JoinReason, string>> = {
   'not-listening': 'Nothing is listening there; start the other node, or correct peers.',
   label: 'Those nodes belong to another cluster; use the same cluster option on all nodes.',
   key: 'Give all nodes the same keyring.',
-  'no-answer': 'Correct peers, or open the port for TCP and UDP in the firewall.',
+  'no-answer': 'Check the peers option, or open the port for TCP and UDP in the firewall.',
   closed: 'Each address in peers must use the listen port of another node.',
 };
 

@@ -76,7 +76,7 @@ export function watch(
     ? { keys: Array.from(keys, (key, at) => toBytes(`keys[${at}]`, key)) }
     : { prefix: toBytes('prefix', prefix ?? '') };
   if ('keys' in filter && filter.keys.length === 0)
-    throw new ArgumentError('keys is empty; pass at least one key, or omit it to watch all keys');
+    throw new ArgumentError('keys must contain at least one key; omit it to watch all keys');
   // A watch can last as long as the process, so it has no tracing span.
   return calls.stream(undefined, { signal }, (call) => changes(caller, filter, position ?? '', call.signal, onStart));
 }

@@ -106,7 +106,8 @@ export function formatBench(result: BenchResult): string[] {
   if (result.reads.operations + result.writes.operations === 0) lines.push('nothing was measured');
   if (result.reads.operations > 0) lines.push(row('reads', result.reads));
   if (result.writes.operations > 0) lines.push(row('writes', result.writes));
-  if (result.misses > 0) lines.push(`${formatCount(result.misses, 'read')} missed because the cache is evicting keys`);
+  if (result.misses > 0)
+    lines.push(`${formatCount(result.misses, 'read')} found no value; the cache may be evicting keys`);
   for (const [code, count] of Object.entries(result.errors))
     lines.push(`${formatCount(count, 'operation')} failed: ${code}`);
   lines.push(

@@ -99,7 +99,7 @@ async function resolveDestination(
   if (purpose === 'ui')
     throw new ClientError(
       'unavailable',
-      "no embedded node found; run ui with the application's DCACHE_SECRET, in its working directory, or with " +
+      "no embedded node found; set the application's DCACHE_SECRET, change to its working directory, or pass " +
         '--data-dir. A server with --http has its web UI at /-/',
     );
   // Use the secret as a token only over TLS or loopback, so that it never crosses a network in plain text.

@@ -98,7 +98,10 @@ class BackupRun {
     const { timeMs, entries } = await this.#rebuild(atMs);
     const damageNote = objects === undefined ? '' : `; ${this.damage.size || 'none'} of ${objects} objects damaged`;
     const withUnknownKey = this.#unknownKeyErrors.length;
-    const keyNote = withUnknownKey === 0 ? '' : `; ${withUnknownKey} older objects require a missing backup key`;
+    const keyNote =
+      withUnknownKey === 0
+        ? ''
+        : `; ${withUnknownKey} older objects are encrypted with a backup key that was not supplied`;
     const text = `the state at ${formatTime(timeMs)} is intact and has ${formatEntryCount(entries)}${damageNote}${keyNote}`;
     this.#print({ time: formatTime(timeMs), entries, objects, damaged: this.damage.size, withUnknownKey }, text);
   }

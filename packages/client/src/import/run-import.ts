@@ -211,7 +211,10 @@ class Copy {
     if (target instanceof RedisTarget)
       await prepareExport({ source, target, existing, report, signal, database: this.#plan.target.database });
     else if (source.info.has('dcache_version') && existing === 'replace')
-      throw new ClientError('bad-argument', `${addresses[0]} is a dcache node, so --replace might delete the source`);
+      throw new ClientError(
+        'bad-argument',
+        `cannot use --replace: ${addresses[0]} is a dcache node and may belong to the target cluster`,
+      );
     await this.#checkSource(source, database ?? 0);
     const mirror = new Mirror({ writer, report, target, database });
     if (isDryRun || !target) return await this.#dryRun(source, mirror);

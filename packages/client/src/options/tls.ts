@@ -33,7 +33,7 @@ export function checkTls(tls: TlsOptions): void {
   for (const [name, pem] of Object.entries({ ca, cert, key })) if (pem !== undefined) toBytes(`tls.${name}`, pem);
   if (serverName !== undefined) checkText('tls.serverName', serverName, "a name in the server's certificate");
   if ((cert === undefined) !== (key === undefined))
-    throw new ArgumentError('tls has only one of cert and key; set both or neither');
+    throw new ArgumentError('tls.cert and tls.key must be set together');
   // Check for a certificate explicitly, because OpenSSL silently ignores unrecognized content in a CA list.
   if (ca !== undefined && !certificateHeader.test(pemText(ca)))
     throw new ArgumentError(

@@ -71,7 +71,7 @@ test('a file is replaced, a pipe or device is written to, standard output is det
   for (const file of [folder, socket])
     await assert.rejects(targetKind(file), {
       name: 'FileError',
-      message: `${file} cannot be written: it is neither a file nor a pipe; - writes to standard output`,
+      message: `${file} cannot be written: it must be a file or a pipe; use - for standard output`,
     });
   await assert.rejects(targetKind(join(regular, 'below')), { name: 'FileError', message: /not a directory/ });
   await new Promise((resolve) => server.close(resolve));

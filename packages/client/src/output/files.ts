@@ -31,7 +31,7 @@ export async function targetKind(file: string): Promise<'file' | 'stream' | 'std
   if (isStandardOutput(stats)) return checkedStdout();
   if (stats.isFile()) return 'file';
   if (stats.isFIFO() || stats.isCharacterDevice()) return 'stream';
-  throw new FileError(file, 'written', new Error('it is neither a file nor a pipe; - writes to standard output'));
+  throw new FileError(file, 'written', new Error('it must be a file or a pipe; use - for standard output'));
 }
 
 function checkedStdout(): 'stdout' {

@@ -101,7 +101,7 @@ describe('dcache run', { concurrency: 3, skip: process.platform === 'win32' }, (
     writeFileSync(join(cwd, 'failing/dcache.json'), 'damaged');
     holder.child.kill('SIGKILL');
     assert.equal(await one.ended, 125);
-    assert.match(one.err, /because its Redis failed: .*dcache\.json/);
+    assert.match(one.err, /because its dcache node failed: .*dcache\.json/);
   });
 
   test('a mistake ends it before the command starts', async (t) => {

@@ -65,7 +65,7 @@ async function runWithNode(commandLine: RunCommandLine): Promise<ExitStatus> {
 
   const failure = new AbortController();
   redis.on('error', (error) => {
-    printNotice(`stopping ${command[0]} because its Redis failed: ${error.message}`);
+    printNotice(`stopping ${command[0]} because its dcache node failed: ${error.message}`);
     failure.abort();
   });
   if (!commandLine.isQuiet) printNotice(startupLine(options, redis, (await redis.status()).maxBytes));

@@ -209,7 +209,7 @@ test('a server that sends PINGs without reading the replies is disconnected', as
   server.isReading = false;
   const pings = Buffer.concat(Array.from({ length: 4_000 }, () => frame(ping, 0, 0, Buffer.alloc(8))));
   for (let i = 0; i < 6; i++) await server.send(pings);
-  assert.match(await result, /^14 unknown: .*without reading the replies/);
+  assert.match(await result, /^14 unknown: .*with unread acknowledgements/);
 });
 
 test('a silent server gets a PING after 15 seconds, only during calls, and has 5 seconds to answer', async () => {

@@ -53,7 +53,7 @@ export class HeaderBlocks {
       if (from + priorityBytes <= to) dependsOn = u32(bytes, from) & maxStreamId;
       from += priorityBytes;
     }
-    if (from > to) throw protocolError('the padding is longer than the frame');
+    if (from > to) throw protocolError('the frame is too short for its padding and priority fields');
     const head = { stream: id, isEnd: (flags & Flag.endStream) !== 0, dependsOn };
     if ((flags & Flag.endHeaders) !== 0) this.#onBlock(head, bytes, from, to);
     else this.#partialBlock = { head, parts: [new Uint8Array(bytes.subarray(from, to))], bytes: to - from };

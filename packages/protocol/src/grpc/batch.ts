@@ -42,7 +42,7 @@ export function checkBatch({ calls, session }: BatchRequest): SessionStamp | und
   if (calls.length === 0) throw new DcacheError('bad-argument', 'a batch must have at least one call');
   let keyCount = 0;
   for (const [at, { request, metadata }] of calls.entries()) {
-    if (request.case === undefined) throw malformedError(at, 'has no request that this server supports');
+    if (request.case === undefined) throw malformedError(at, 'has a missing or unsupported request');
     if ('session' in request.value && request.value.session)
       throw malformedError(at, 'has its own session; set one session for the whole batch');
     if (metadata.length % 2 !== 0) throw malformedError(at, 'has a metadata name without a value');

@@ -131,7 +131,7 @@ test('a multi-set respects its limits, and has one session and different keys', 
   );
   assert.deepEqual(command.session, stamp);
   assert.throws(() => many([]), { code: 'bad-argument' });
-  assert.throws(() => many([write('a'), write('a')]), { code: 'bad-argument', message: /set 1 writes the same key/ });
+  assert.throws(() => many([write('a'), write('a')]), { code: 'bad-argument', message: /set 1 has the same key/ });
   const tooMany = Array.from({ length: maxManyKeys + 1 }, (_, at) => write(`k${at}`));
   assert.throws(() => many(tooMany), { code: 'bad-argument', message: /1 to 1024/ });
   const value = new Uint8Array(defaultLimits.maxValueBytes * 0.75);

@@ -139,7 +139,7 @@ export function v1SetManyCommand(request: SetManyRequest, limits: Limits): SetMa
       throw new DcacheError('bad-argument', `set ${at} has its own session; use one session for the whole request`);
     bytes += set.key.length + set.value.length;
     const keyText = Buffer.from(set.key).toString('latin1');
-    if (seenKeys.has(keyText)) throw new DcacheError('bad-argument', `set ${at} writes the same key as an earlier one`);
+    if (seenKeys.has(keyText)) throw new DcacheError('bad-argument', `set ${at} has the same key as an earlier set`);
     seenKeys.add(keyText);
     return parseEntryWrite(set, limits);
   });

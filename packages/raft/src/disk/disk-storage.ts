@@ -284,10 +284,7 @@ export class DiskStorage implements LogStorage {
 
   async applySnapshot(metadata: SnapshotMetadata, hardState: HardState | undefined): Promise<void> {
     if (this.#snapshot === undefined || this.#snapshot.index < metadata.index)
-      throw new RaftError(
-        'refused',
-        `the log cannot begin after ${metadata.index}: the disk has no snapshot at this index`,
-      );
+      throw new RaftError('refused', `cannot apply the snapshot at index ${metadata.index}: it is not on disk`);
     if (hardState !== undefined) this.#hardState = hardState;
     await this.#reset(metadata, hardState);
   }

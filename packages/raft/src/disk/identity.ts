@@ -32,7 +32,7 @@ export async function claimDirectory(
     if (names.some((file) => file.endsWith('.wal') || file.endsWith('.snap')))
       throw new RaftError(
         'foreign',
-        `${directory} holds a log, but no ${fileName}; restore that file, or use another directory`,
+        `${directory} contains a log, but ${fileName} is missing; restore that file, or use another directory`,
       );
     const identity = { nodeId: expected.nodeId ?? 1 + random.below(2 ** 52 - 1), clusterId: expected.clusterId };
     await writeIdentity(fileSystem, directory, identity);
@@ -75,7 +75,7 @@ function parse(text: string, path: string): Identity {
   const { nodeId, clusterId } = value;
   const isValidNodeId = typeof nodeId === 'number' && Number.isSafeInteger(nodeId) && nodeId >= 1 && nodeId < 2 ** 52;
   if (!isValidNodeId || (clusterId !== undefined && typeof clusterId !== 'string'))
-    throw new RaftError('corrupt', `${path} contains no node ID`);
+    throw new RaftError('corrupt', `${path} contains an invalid node ID or cluster ID`);
   const identity = { nodeId, clusterId };
   if (value.checksum !== checksum(identity)) throw new RaftError('corrupt', `${path}: checksum mismatch`);
   return identity;

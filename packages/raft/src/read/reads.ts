@@ -135,7 +135,7 @@ export class ReadBarriers {
     const error =
       result === 'busy'
         ? new RaftError('busy', 'too many reads are waiting for a quorum')
-        : new RaftError('no-leader', 'no known leader can confirm the read');
+        : new RaftError('no-leader', 'cannot confirm the read: no leader is known');
     this.#reject(waiters, error);
   }
 

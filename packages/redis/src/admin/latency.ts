@@ -65,7 +65,8 @@ export function percentiles({ accounting }: Pick<RespServer, 'accounting'>): Rea
 }
 
 function doctorReport({ metrics: { slow } }: RespServer, sampleCount: number): string {
-  if (slow.thresholdMs === 0) return 'Slow requests are not recorded: start the node with --slow-request=100ms.\n';
+  if (slow.thresholdMs === 0)
+    return 'Slow requests are not recorded. To record them, start the node with --slow-request=100ms.\n';
   const condition = `in the last ten minutes took at least ${slow.thresholdMs} ms`;
   const [slowest] = slow.slowest();
   if (!slowest || sampleCount === 0) return `No request ${condition}.\n`;

@@ -40,7 +40,7 @@ function checkCount(command: RespCommand, args: Arguments): void {
   const limit = command.name === 'xread' ? maxCount / 2 : maxCount;
   if (items.length > limit)
     throw new RespError(
-      `ERR '${command.name}' accepts at most ${limit} ${noun}, because more would block the node; split the command`,
+      `ERR '${command.name}' accepts at most ${limit} ${noun}, because a larger command would block the node; split the command`,
     );
 }
 

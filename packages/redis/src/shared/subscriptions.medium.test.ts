@@ -40,7 +40,10 @@ test('a refused SUBSCRIBE has no effect, and no client can use up the memory for
   const names = (count: number, length = 1_000_000): string[] =>
     Array.from({ length: count }, (_, i) => `${i}`.padEnd(length, 'x'));
   const [greedy, other] = [client(), client()];
-  assert.throws(() => add(subscriptions, 'channel', names(40), greedy), /^RespError: ERR .* Nothing was subscribed$/);
+  assert.throws(
+    () => add(subscriptions, 'channel', names(40), greedy),
+    /^RespError: ERR .* No subscriptions were added$/,
+  );
   add(subscriptions, 'channel', names(33), greedy);
   assert.throws(() =>
     add(

@@ -108,7 +108,7 @@ export class Subscriptions {
   #reserve(client: Subscriber, bytes: number): void {
     if (this.#memoryLimit.take(client, bytes)) return;
     throw new RespError(
-      `ERR the new subscriptions need ${bytes} bytes, which would exceed this client's share of the subscription memory; ${this.#memoryLimit.bytes} of ${maxTotalNameBytes} bytes are in use. Nothing was subscribed`,
+      `ERR the new subscriptions need ${bytes} bytes, which would exceed this client's share of the subscription memory; ${this.#memoryLimit.bytes} of ${maxTotalNameBytes} bytes are in use. No subscriptions were added`,
     );
   }
 

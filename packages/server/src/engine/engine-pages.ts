@@ -110,7 +110,7 @@ function parseCursor(cursor: string, nodes: readonly EnginePrimary[]): ScanPosit
   if (node) return { engineCursor, node, returned: new Set(fingerprints.split('+').slice(1)) };
   throw new DcacheError(
     'bad-argument',
-    `the cursor ${JSON.stringify(cursor.slice(0, 60))} is from an engine node that is no longer a primary; start without a cursor`,
+    `the cursor ${JSON.stringify(cursor.slice(0, 60))} is invalid, or is from an engine node that is no longer a primary; start without a cursor`,
   );
 }
 

@@ -191,8 +191,8 @@ test('a leader with a backup reports another cluster only if that does not turn 
 test('an embedded node that sees two clusters without a leader says which one will stop, if their age decides it', () => {
   for (const [yields, cluster, advice] of [
     [true, datedClusterId('cccc', 1_000), /the nodes of the younger cluster will stop/],
-    [true, 'cccc', /started with .* twice/],
-    [false, datedClusterId('cccc', 1_000), /started with .* twice/],
+    [true, 'cccc', /check whether .* was used more than once/],
+    [false, datedClusterId('cccc', 1_000), /check whether .* was used more than once/],
   ] as const) {
     const { said, see } = make({ founds: false, yields });
     see('g', cluster);

@@ -317,7 +317,7 @@ export class ClusterWatch {
     const advice =
       yields && clusters.some((cluster) => clusters.some((other) => isOlder(cluster, other)))
         ? "the nodes of the younger cluster will stop when they see the older cluster's leader."
-        : `was a node started with ${bootstrapName()} twice?`;
+        : `check whether ${bootstrapName()} was used more than once.`;
     const stayNotice = staysInCluster
       ? ` This node is the only member of cluster ${log.cluster} and stays in it, because ${this.#reasonToStay}; ` +
         'decide which cluster to keep, and stop the nodes of the other'

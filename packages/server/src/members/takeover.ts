@@ -50,7 +50,7 @@ export class AbandonedError extends Error {
     const remedy =
       dataDir === undefined
         ? 'Restart it to join as a new member'
-        : `Move ${settingName('data-dir')} ${dataDir} away and start the node again; it then joins as a new member. ` +
+        : `Move ${settingName('data-dir')} ${dataDir} to another location and restart the node; it then joins as a new member. ` +
           'The directory may have writes that the cluster does not have (docs/runbooks/replaced-data.md)';
     super(
       `this node is stopping, because its cluster has continued without it after CLUSTER FAILOVER TAKEOVER, and its data is outdated. ${remedy}`,

@@ -145,7 +145,9 @@ test('no frame of a peer stops the node or its writes, whatever the frame contai
   const before = written;
   await until('the node goes on', () => written > before + 10);
   assert.equal(socket.destroyed, false);
-  assert.deepEqual(errors.slice(0, 1), ['a handler failed: ERR Unexpected flag in script shebang: unknown']);
+  assert.deepEqual(errors.slice(0, 1), [
+    'failed to handle external input: ERR Unexpected flag in script shebang: unknown',
+  ]);
   socket.destroy();
   // A frame that cannot be decoded closes its connection. Raft messages are excepted: any term is valid there.
   const others = [...valid.filter(([kind]) => kind !== 1), [1, Uint8Array.of(1, 9)] as const];

@@ -26,7 +26,7 @@ test('an exception of a handler is not passed to the caller, and its cause is lo
     );
   fail();
   fail();
-  assert.deepEqual(lines, ['a handler failed: broken']);
+  assert.deepEqual(lines, ['failed to handle external input: broken']);
   assert.deepEqual(failed, ['broken', 'broken']);
   clock.pass(60_000);
   fail();
@@ -58,7 +58,7 @@ test('a listener that throws closes its own connection', async () => {
   await Promise.all([once(one, 'connect'), once(other, 'connect')]);
   one.write('x');
   await once(one, 'close');
-  assert.deepEqual([other.destroyed, lines], [false, ['a handler failed: broken']]);
+  assert.deepEqual([other.destroyed, lines], [false, ['failed to handle external input: broken']]);
   other.destroy();
   server.close();
 });

@@ -50,7 +50,7 @@ export class InputGuard {
   /** Logs an error, unless the same error was logged recently. */
   report(source: InputSource, error: Error): void {
     if (this.#repeats.tryRecord(`${source} ${error.message}`))
-      this.#logger.error({ source, err: error }, `a handler failed: ${error.message}`);
+      this.#logger.error({ source, err: error }, `failed to handle external input: ${error.message}`);
   }
 
   /** Closes a connection if one of its listeners throws. */

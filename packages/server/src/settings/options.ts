@@ -123,7 +123,7 @@ function checkBootstrapExpect({ bootstrapExpect, bootstrap, standalone, join }: 
   if (bootstrap || standalone)
     throw new TypeError(
       `${settingName('bootstrap-expect')} and --${bootstrap ? 'bootstrap' : 'standalone'} cannot be used together: ` +
-        'the latter bootstraps a cluster without waiting for other nodes',
+        `--${bootstrap ? 'bootstrap' : 'standalone'} bootstraps a cluster without waiting for other nodes`,
     );
   if (join.length === 0)
     throw new TypeError(

@@ -151,7 +151,7 @@ function expandSecret(rawValue: string, expansion: Expansion): string {
   const isLegacyDeployment = mayBeInUse && deployment.age === 'earlier';
   if (isLegacyDeployment && legacyText !== text) {
     warn(
-      `has a placeholder that is used literally, as in the version that created the data directory, so it may be easy to guess; rotate it to a plain \${NAME}`,
+      `has a placeholder that is used literally, as in the version that created the data directory, so it may be easy to guess; replace it with a new secret, referenced as \${NAME}`,
     );
     return legacyText;
   }

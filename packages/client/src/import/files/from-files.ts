@@ -73,7 +73,7 @@ export async function importFiles({
   const extraKeys = existing === 'merge' ? 0 : (await target.size()) - report.keys;
   if (extraKeys > 0)
     report.problems.add(
-      `the cluster has ${formatCount(extraKeys, 'key')} more than the files contain, so other clients are probably writing to it`,
+      `the cluster has ${formatCount(extraKeys, 'more key')} than the files contain, so other clients are probably writing to it`,
     );
   // Files are written only once, so no data loss in the target has been repaired.
   const repairedLosses = 0;

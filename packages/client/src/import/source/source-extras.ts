@@ -25,7 +25,7 @@ export async function readLibraries(source: Source): Promise<SourceLibraries> {
       if (!libraries.has(name)) libraries.set(name, code);
       else if (Buffer.compare(code, libraries.get(name)!) !== 0)
         faults.push(
-          `skipped the library ${name} because its code differs on ${address}; load the same version on all primaries`,
+          `the library ${name} differs on ${address}, so only the first version found is copied; load the same version on all primaries`,
         );
   }
   return { libraries, faults };

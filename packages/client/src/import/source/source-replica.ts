@@ -27,7 +27,7 @@ export function linkFault(address: string, info: Info): string | undefined {
   const isUp = info.get('master_link_status') === 'up';
   const isSilent = 1_000 * Number(info.get('master_last_io_seconds_ago')) > maxSilenceMs;
   if (!isReplica(info) || (isUp && !isSilent)) return undefined;
-  return `${address} is a replica that ${isUp ? 'is receiving no data from' : 'has no link to'} its primary ${primaryOf(info)}, so it may be missing writes; import from the primary, or promote this replica with REPLICAOF NO ONE`;
+  return `${address} is a replica that ${isUp ? 'is receiving no data from' : 'is not connected to'} its primary ${primaryOf(info)}, so it may be missing writes; import from the primary, or promote this replica with REPLICAOF NO ONE`;
 }
 
 /** Whether a replica has never connected to its primary since it started. */

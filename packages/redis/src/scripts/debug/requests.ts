@@ -16,7 +16,7 @@ continue              Runs until a breakpoint or the end.
 list [LINE [COUNT]]   Shows COUNT lines before and after LINE. 0 is the current line.
 whole                 Shows the whole script.
 print [NAME]          Shows a local variable, KEYS or ARGV. Without NAME, all local variables.
-break [LINE ...]      Sets breakpoints. -LINE removes one, and 0 all. Without LINE, lists them.
+break [LINE ...]      Sets breakpoints. -LINE removes a breakpoint, and 0 removes all. Without LINE, lists them.
 trace                 Shows the functions that are running.
 eval CODE             Runs Lua code. It does not see the local variables.
 redis COMMAND ...     Runs a command as part of the script.

@@ -54,7 +54,7 @@ export class KeyChange {
     if (nodeWithoutKey && nodeWithoutKey !== this.#lastReportedNode)
       logger.warn(
         {},
-        `the backup ${keyId ? `still uses key ${keyId}` : 'stays unencrypted'}, because ${nodeWithoutKey} may not have ` +
+        `the backup ${keyId ? `still uses key ${keyId}` : 'is still unencrypted'}, because ${nodeWithoutKey} may not have ` +
           `this node's first ${settingName('backup-key')}; that key takes effect once all instances have it`,
       );
     this.#lastReportedNode = nodeWithoutKey;
