@@ -80,7 +80,10 @@ export class ClientStore {
     return (await Promise.all(pages)).flat();
   }
 
-  /** Stores a value. `ttl` is in milliseconds; if you omit it, the value is kept until it is deleted or evicted. */
+  /**
+   * Stores a value. `ttl` is in milliseconds; if you omit it, the value is kept until it is deleted or evicted. If the
+   * key or value is too large for the cluster, this deletes any old value and resolves without an error.
+   */
   async set(key: string, value: string, ttl?: number): Promise<void> {
     const ttlMs = ttl === undefined ? Number.POSITIVE_INFINITY : Math.max(1, Math.ceil(ttl));
     try {

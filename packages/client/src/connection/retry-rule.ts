@@ -7,6 +7,9 @@ export const firstContactMs = 1_000;
  * The minimum time that must remain for a retry, by kind of call. A write retried with less would probably time out
  * with an unknown outcome, whereas failing now guarantees that nothing changed. Reads need only 1 ms, which allows for
  * timers that fire slightly early.
+ *
+ * A `stamped` write has a session stamp, which lets the cluster detect a duplicate. A `once` call has no such
+ * protection.
  */
 const minRemainingMs: Readonly<Record<CallKind, number>> = { read: 1, prepare: 1, stamped: 50, once: 500 };
 /** A retry is expected to take at most this multiple of the duration of the failed attempt. */

@@ -27,10 +27,13 @@ export const Setting = {
 
 export const frameHeaderBytes = 9;
 
-/** Default values of the settings. The frame size is also the maximum that we accept (RFC 9113 §6.5.2). */
+/** The default maximum size of a frame's payload, which is also the largest that we accept (RFC 9113 §6.5.2). */
 export const defaultFrameBytes = 16_384;
+/** The initial size of a flow control window. */
 export const defaultWindow = 65_535;
+/** The maximum size of a flow control window. */
 export const maxWindow: number = 2 ** 31 - 1;
+/** The default size of the HPACK dynamic table. */
 export const defaultTableBytes = 4_096;
 
 /** The highest stream id. The bit above it is reserved (RFC 9113 §4.1). */

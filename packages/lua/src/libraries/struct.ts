@@ -10,6 +10,7 @@
  *
  * In the float conversions, `max` is the all-ones exponent of infinity and NaN, `digits` is the mantissa, and `low` is
  * the number of mantissa bits in the highest two bytes. The mantissa is rounded to nearest, with ties to even.
+ * Those two bytes are converted separately from the rest, because a Lua number cannot hold 64 bits exactly.
  */
 export const structLibrary: string = String.raw`
 local char, sub, reverse, frexp, ldexp = string.char, string.sub, string.reverse, math.frexp, math.ldexp

@@ -5,7 +5,7 @@ import type { ResolvedOptions } from '../settings/options.js';
 interface Binding {
   readonly flag: string;
   readonly host: string;
-  /** Whether the port requires clients to authenticate. */
+  /** Whether the port has the protection that it needs. For `addr`, either TLS or tokens are enough. */
   readonly isProtected: boolean;
   /** For error messages: the protection that the port needs, and the flags that enable it. */
   readonly protection: string;
@@ -13,8 +13,8 @@ interface Binding {
 }
 
 /**
- * Checks that this node's listen addresses are protected. Each port that other machines can reach needs a secret of its
- * own, or `--insecure`. Throws a `TypeError` that names the flag.
+ * Checks that each port that other machines can reach is protected, unless `--insecure` is set. The node's main address
+ * needs TLS or tokens, and the Serf RPC port needs its own key. Throws a `TypeError` that names the flag.
  */
 export function checkBindings(options: ResolvedOptions): void {
   const { serfAddress, serfRpc, serfRpcAuth, serverTlsCertFile, authTokenFile, insecure } = options;

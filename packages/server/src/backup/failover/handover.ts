@@ -76,7 +76,7 @@ export class Handover {
 
   /**
    * Resumes accepting writes. It first appends a backup record, which proves that no successor has claimed the backup
-   * and forces any later successor to request a new handover.
+   * and forces any later successor to request a new handover. If no record is appended, the cluster stays sealed.
    */
   async reopen(): Promise<void> {
     const { uploader, logger } = this.#context;
