@@ -215,7 +215,7 @@ test('if all connections of a full port are identified, a new one is closed, unt
   await until('all are known', () => peers.length === 3);
   const [surplus] = await visit(port, 1);
   await until('one too many', () => surplus!.isClosed);
-  assert.match(told.join(), /the newest connection, because all others are identified/);
+  assert.match(told.join(), /the newest connection, because all others have a known protocol/);
   assert.equal(closed(talkers), 0);
   talkers[0]!.socket.destroy();
   await until('it is gone', () => mux.stats().open === 2);

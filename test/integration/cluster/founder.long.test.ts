@@ -73,7 +73,7 @@ test('a node with --standalone does not look for a cluster, and adds no node tha
     alone.start();
     other.start();
     await eventually('the refusal', () => /cannot add n1: this node runs with --standalone/.test(alone.output));
-    assert.match(alone.output, /skipping the search for an existing cluster: it runs with --standalone/);
+    assert.match(alone.output, /skipping the search for an existing cluster: --standalone is set/);
     assert.equal((await alone.set('k', 'v')).status, 200);
     assert.equal((await alone.status()).servers.length, 1);
   } finally {

@@ -5,7 +5,10 @@ import { maxWaitFraction } from './waiting-calls.js';
 
 /** The minimum time for an attempt, so that a call with a very short timeout cannot cancel it for the other calls. */
 const minAttemptMs = 250;
-/** How long before its deadline a request may give up, because a write is not retried when little time remains. */
+/**
+ * A write is not retried with less time than this, so a request may give up this long before its deadline. Deadlines
+ * that are closer together than this count as equal.
+ */
 const deadlineMarginMs = 60;
 
 /**
@@ -62,8 +65,8 @@ export class SharedLimit {
     }
   }
 
-  /** Whether the request has reached its `initial` limit, through an outage or by running out of time. */
-  get isOver(): boolean {
+  /** Whether the request may have stopped waiting, because of an outage or because its `initial` deadline is near. */
+  get mayHaveGivenUp(): boolean {
     return this.initial.outage?.aborted || performance.now() > this.#giveUpAtMs;
   }
 
@@ -102,8 +105,10 @@ export class SharedLimit {
   }
 
   #stopAtDeadline(callIndex: number): void {
-    const stop = (): void =>
-      this.#onStop(callIndex, new ClientError('timeout', `${this.address || 'the cluster'}: the request timed out`));
+    const stop = (): void => {
+      const prefix = this.address ? `${this.address}: ` : '';
+      this.#onStop(callIndex, new ClientError('timeout', `${prefix}the request timed out`));
+    };
     const timer = setTimeout(stop, Math.max(0, this.#limits[callIndex]!.deadlineMs - performance.now()));
     this.#cleanups.push(() => clearTimeout(timer));
   }

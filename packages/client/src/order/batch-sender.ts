@@ -110,7 +110,7 @@ export class BatchSender {
    * the call's batch size limit is usually reduced as well.
    */
   #prepareRequeue(member: QueuedCall, batchSize: number, { code }: ClientError, sharedLimit: SharedLimit): boolean {
-    if (code === 'unavailable' && sharedLimit.isOver) return sharedLimit.canResend(member.call.limit);
+    if (code === 'unavailable' && sharedLimit.mayHaveGivenUp) return sharedLimit.canResend(member.call.limit);
     member.maxCalls = code === 'too-large' ? Math.ceil(batchSize / 2) : 1;
     return !member.call.isWrite || ['too-large', 'unsupported', 'disk-full', 'bad-argument'].includes(code);
   }

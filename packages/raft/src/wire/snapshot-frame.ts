@@ -77,7 +77,8 @@ export function encodeSnapshotPiece(piece: SnapshotPiece): Uint8Array {
 export function decodeSnapshotPiece(bytes: Uint8Array): SnapshotPiece {
   return decodeOrThrow('snapshot piece', () => {
     const reader = openFrame(bytes);
-    const type = pieceTypes[reader.u8()];
+    const typeByte = reader.u8();
+    const type = pieceTypes[typeByte];
     const transfer = reader.varint();
     const sequence = reader.varint();
     const crc = reader.u32();
@@ -100,7 +101,7 @@ export function decodeSnapshotPiece(bytes: Uint8Array): SnapshotPiece {
         return { type, transfer, sequence, stateBytes };
       }
       default:
-        throw new BytesError('unknown piece type');
+        throw new BytesError(`unknown piece type ${typeByte}`);
     }
   });
 }

@@ -20,6 +20,6 @@ test('a founder that other machines can reach waits, unless it is standalone or 
     [await why(9_000, 9_200), await why(0, 9_200), await why(9_000, 0)],
     [undefined, undefined, undefined],
   );
-  assert.equal(await why(0, 0), 'no other node knows its ports');
-  assert.equal(await why(9_000, 9_200, true), 'it runs with --standalone');
+  assert.equal(await why(0, 0), "no other node knows this node's ports");
+  assert.equal(await why(9_000, 9_200, true), '--standalone is set');
 });

@@ -30,7 +30,7 @@ export async function reasonToSkipWait(
   { standalone, serfAddress, rpcPort }: Pick<ResolvedOptions, 'standalone' | 'serfAddress' | 'rpcPort'>,
   gossipPort: number,
 ): Promise<string | undefined> {
-  if (standalone) return 'it runs with --standalone';
-  if (serfAddress.port === 0 && rpcPort === 0) return 'no other node knows its ports';
+  if (standalone) return '--standalone is set';
+  if (serfAddress.port === 0 && rpcPort === 0) return "no other node knows this node's ports";
   return (await mayHaveNeighbours(serfAddress.host, gossipPort)) ? undefined : 'no other node runs on this machine';
 }

@@ -1,7 +1,7 @@
-// Namespaces exist as long as they have values, deletions, or an application that uses them.
+// A node keeps a namespace while it has values or deletions, or while the application has it open.
 //
-// Example: a uses 10,000 tenants one after the other. When a tenant's last value has expired, b frees its namespace
-// too, although b's application never used it.
+// For example, an application on node A creates one namespace per tenant. Node B receives those namespaces through
+// replication, and frees each of them when its last value expires.
 
 import { ArgumentError } from '@dcache/base';
 import { freedNamespaceHash, type HashedTombstones } from '../deletions/hashed-tombstones.js';

@@ -41,17 +41,16 @@ const maxAheadMs = 60_000;
  * backup first, the function rejects with the code `foreign`.
  */
 export async function startFromBackup(context: Context, cluster: string, verdict?: Verdict): Promise<boolean> {
-  const { chain, machine, lease, hooks, timing, clock, logger } = context;
+  const { chain, machine, hooks, timing, clock, logger } = context;
   const { archive } = chain;
   const { url } = archive;
   let replay = createReplay(context);
   const overtakenError = (): Error => new BackupError('foreign', `another instance has written to the backup ${url}`);
-  // Whether this node has requested a handover from the previous writer.
-  let hasWaitedForWriter = false;
+  let hasRequestedHandover = false;
   let hasWarnedAboutVolume = false;
   // Whether the latest attempt to claim the backup has reset log time, because the backup is too far ahead of this
   // node's clock. See `setTimeBack`.
-  let setsTimeBack = false;
+  let didSetTimeBack = false;
   const options: ClaimOptions = {
     cluster,
     clock,
@@ -59,12 +58,12 @@ export async function startFromBackup(context: Context, cluster: string, verdict
     // Restores the records up to the latest. The claim calls this again whenever there may be new ones.
     follow: async () => {
       // Start over after the time was set back, because the state no longer matches any record.
-      if (setsTimeBack) replay = createReplay(context);
+      if (didSetTimeBack) replay = createReplay(context);
       await replay.run();
       // With the verdict `unreachable`, this standby claims the backup because it failed to join the writer. Abandon
       // the claim if joining may now work: the writer has changed, or its latest record shows that instances can reach
       // each other. Ignore the latter once a handover was requested, because the writer may already have stopped.
-      const isJoinable = !hasWaitedForWriter && replay.head !== undefined && hasNetwork(replay.head);
+      const isJoinable = !hasRequestedHandover && replay.head !== undefined && hasNetwork(replay.head);
       if (verdict?.kind === 'unreachable' && (replay.head?.cluster !== verdict.writer || isJoinable))
         throw overtakenError();
       if (replay.head || !context.settings.backupRequired) return replay.head;
@@ -74,9 +73,9 @@ export async function startFromBackup(context: Context, cluster: string, verdict
       );
     },
     onWait: (writer) => {
-      if (!hasWaitedForWriter)
+      if (!hasRequestedHandover)
         logger.warn({ writer }, handoverWarning(url, replay.head!, hooks.usesDiscovery ?? false));
-      hasWaitedForWriter = true;
+      hasRequestedHandover = true;
     },
     mayReplace: (head) => {
       if (!context.hosts.lacksVolumeOf(head)) return true;
@@ -85,9 +84,9 @@ export async function startFromBackup(context: Context, cluster: string, verdict
       return false;
     },
     begin: async (head) => {
-      setsTimeBack = (head?.timeMs ?? 0) > clock.wallMs() + maxAheadMs;
-      if (setsTimeBack) await setTimeBack(context, head!);
-      return buildFirstRecord(context, cluster, head, setsTimeBack);
+      didSetTimeBack = (head?.timeMs ?? 0) > clock.wallMs() + maxAheadMs;
+      if (didSetTimeBack) await setTimeBack(context, head!);
+      return buildFirstRecord(context, cluster, head, didSetTimeBack);
     },
   };
   const tryClaim = (): Promise<Head | undefined> =>
@@ -112,12 +111,19 @@ export async function startFromBackup(context: Context, cluster: string, verdict
   }
   machine.continueAfter(claimRecord.position.revision);
   machine.buffer.restart(claimRecord.position);
-  // After a handover, the previous writer's nodes keep running as standbys, and will probe this cluster.
-  if (hasWaitedForWriter && head.isReleased) lease.expectProbe();
-  const mayHaveStandbys = hasWaitedForWriter || !head.isReleased || head.cluster.startsWith(rewindPrefix);
-  if (mayHaveStandbys) context.keyChange.expectStandby();
+  expectStandbys(context, head, hasRequestedHandover);
   reportRestore(context, head);
   return true;
+}
+
+/** Prepares for nodes of the previous writer that may still be running. `head` is that writer's last record. */
+function expectStandbys({ lease, keyChange }: Context, head: Head, hasRequestedHandover: boolean): void {
+  // After a handover, the previous writer's nodes keep running as standbys, and will probe this cluster.
+  if (hasRequestedHandover && head.isReleased) lease.expectProbe();
+  // They may also be running if the writer never released the backup, or if a rewind replaced it. Delay a change of the
+  // encryption key, because those nodes may not have the new key.
+  const mayHaveStandbys = hasRequestedHandover || !head.isReleased || head.cluster.startsWith(rewindPrefix);
+  if (mayHaveStandbys) keyChange.expectStandby();
 }
 
 /** Logs the restored state, and notifies the application if writes may have been lost. */
@@ -178,7 +184,8 @@ async function buildFirstRecord(
 
 /**
  * Resets log time to this node's clock (docs/design/backup.md). Log time never decreases within a cluster, so one
- * instance with a fast clock would otherwise pass its time to all successors. Keys that expired early are not restored.
+ * instance with a fast clock would otherwise pass its time to all successors. Keys that the fast clock has already
+ * expired stay deleted.
  */
 async function setTimeBack({ chain, machine, clock, logger }: Context, head: Head): Promise<void> {
   const nowMs = Math.floor(clock.wallMs());
