@@ -26,7 +26,7 @@ test('a log whose identity is damaged or missing does not get a new identity', a
   await replaceFile(disk.mount(), directory, 'identity.json', utf8('{"format'));
   await assert.rejects(open(disk), { code: 'corrupt', message: /identity\.json/ });
   disk.remove(`${directory}/identity.json`);
-  await assert.rejects(open(disk), { code: 'foreign', message: /no identity\.json/ });
+  await assert.rejects(open(disk), { code: 'foreign', message: /identity\.json is missing/ });
 });
 
 test('a cluster id that is assigned later protects the log after a power failure', async () => {
