@@ -124,7 +124,7 @@ export function readReply(
   // A different process now has this address, and it may belong to another cluster. If it is ours, gossip will announce
   // it.
   if (expectedIncarnation !== undefined && incarnation !== expectedIncarnation)
-    throw new CacheError('unreachable', `another process with the id '${node}' has taken over its address`);
+    throw new CacheError('unreachable', `peer '${node}' was replaced by another process at the same address`);
   if (hello.key === undefined) return { proof: noProof, streamKey: undefined };
   if (!sameBytes(proof, prove(hello.key, 'server', hello.bytes, node, nonce)))
     throw handshakeError('the peer failed to prove that it has the key');

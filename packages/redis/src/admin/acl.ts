@@ -22,7 +22,7 @@ const usersNotSupported = (): RespError =>
     `ERR this server has tokens instead of users. ${settingAdvice(
       'auth-token-file',
       (name) => `Edit the ${name} file on each node; changes take effect within two seconds`,
-      'Its secret is the only token',
+      'The only token is the configured secret; use it as the password',
     )}`,
   );
 

@@ -69,7 +69,7 @@ class Preparation {
     }
   }
 
-  /** Whether the update would have the same result now. `hasLost` means that the store was cleared or restored. */
+  /** Whether the update would have the same result now. It would not if the store was cleared or restored. */
   isCurrent(store: Store, stampMs: number): boolean {
     return (
       this.#store === store &&
@@ -115,7 +115,8 @@ class Preparation {
     if (source?.expiring) this.#validUntilMs = source.firstExpiryMs;
     if (!isFieldsOperation(operation)) return { collection, outcome: yield* applyItemsInSteps(collection, operation) };
     this.#validUntilMs = Math.min(this.#validUntilMs, nextEffectMs(operation, stampMs));
-    // `reserveForItems` inspects the old entry, so a replacing update cannot precompute this from the new one.
+    // List the fields that will get an expiry time now, so that reserving memory for them is fast when the update is
+    // applied. That reservation inspects the old entry, so a replacing update cannot use a list from the new one.
     const timed = replaces ? undefined : yield* timedFields(collection, operation, stampMs);
     return { collection, timed, outcome: yield* applyFieldsInSteps(collection, operation, update.event, stampMs) };
   }

@@ -1,5 +1,5 @@
-// Maps keys to slots, using less memory than a `Map`. Each node hashes keys with its own secret seed, so clients cannot
-// slow it down by sending keys that collide.
+// Maps keys to slots, using less memory than a `Map`. Each node hashes keys with its own seed. Clients can still
+// construct keys that collide, so a lookup probes a limited number of buckets and then falls back to a `Map`.
 
 import type { Slots } from './slots.js';
 
