@@ -28,7 +28,7 @@ export async function describeRestrictedUsers(source: Source): Promise<string | 
   return `these source users are restricted to certain keys, channels or commands: ${names.join(', ')}. ${tokenNote}`;
 }
 
-/** Whether these ACL rules describe an enabled user who cannot access every key, channel and command. */
+/** Whether these ACL rules describe an enabled user that cannot access every key, channel and command. */
 function isRestricted(rules: readonly string[], version: string): boolean {
   if (!rules.includes('on')) return false;
   // Channel rules exist since Redis 6.2.
