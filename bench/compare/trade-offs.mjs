@@ -11,12 +11,4 @@ export const tradeOffs = [
     allows: (before, after) => after <= before + 40,
     reason: 'a server that transfers large values collects garbage less often, which saves CPU time',
   },
-  {
-    measure: 'hits',
-    // These caches hold at most 150 entries, so a single miss moves the boundary between the eviction queues far.
-    appliesTo: ({ api, keys, values, state }) =>
-      api !== 'bcache' && keys === 'skewed' && values !== 'small' && state === 'full',
-    allows: (before, after) => after >= before - 5,
-    reason: 'eviction adapts quickly to sessions and changing workloads, which makes it less steady in a tiny cache',
-  },
 ];

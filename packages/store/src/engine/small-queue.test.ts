@@ -11,6 +11,8 @@ const entryBytes = 64;
 const stepBytes = 2 * entryBytes;
 /** The step after many misses of the same queue. */
 const maxStepBytes = 34 * entryBytes;
+/** The step in a store of 100 entries, where it is limited to 1% of the memory. */
+const limitedStepBytes = entryBytes;
 const keyOf = (key: number): Uint8Array => new Uint8Array(Uint32Array.of(key).buffer);
 
 function write(store: Store, from: number, count = 1, bytes = entryBytes): void {
@@ -29,10 +31,10 @@ function agedStore(capacity = 100, options: StoreOptions = {}): Store {
 
 /** `evicted` lists the keys that the main queue has evicted, oldest first. */
 function storeWithMainEvictions(): { store: Store; evicted: Uint8Array[] } {
-  const store = new Store({ maxBytes: 100 * entryBytes, seed: 1 });
-  for (let key = 0; key < 200; key++) for (const _ of ['write', 'access']) write(store, key);
-  write(store, 1_000, 25);
-  const evicted = Array.from({ length: 200 }, (_, key) => keyOf(key)).filter((key) => !store.has(key));
+  const store = new Store({ maxBytes: 4_000 * entryBytes, seed: 1 });
+  for (let key = 0; key < 8_000; key++) for (const _ of ['write', 'access']) write(store, key);
+  write(store, 10_000, 1_000);
+  const evicted = Array.from({ length: 8_000 }, (_, key) => keyOf(key)).filter((key) => !store.has(key));
   return { store, evicted };
 }
 
@@ -48,12 +50,12 @@ test('a miss asks for the size of its entry once, whether or not the key is refi
   const store = agedStore();
   const hash = store.stateHash();
   for (const key of [98, 98, 97]) store.noteMiss(keyOf(key));
-  assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [2 * stepBytes, 3]);
+  assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [2 * limitedStepBytes, 3]);
   assert.equal(store.stateHash(), hash);
   write(store, 98);
   assert.equal(store.takeMissedBytes(), 0);
   write(store, 96);
-  assert.equal(store.takeMissedBytes(), stepBytes, 'a write without a read is a miss too');
+  assert.equal(store.takeMissedBytes(), limitedStepBytes, 'a write without a read is a miss too');
   store.delete(keyOf(96));
   store.noteMiss(keyOf(96));
   assert.equal(store.takeMissedBytes(), 0, 'the deletion is the cause of this miss');
@@ -77,7 +79,7 @@ test('a raised memory limit does not multiply the misses of earlier evictions', 
 
 test('a miss of the main queue shrinks the small queue, if that memory would have kept the key', () => {
   const { store, evicted } = storeWithMainEvictions();
-  store.noteMiss(evicted.at(-40)!);
+  store.noteMiss(evicted.at(-1_600)!);
   assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [0, 1]);
   store.noteMiss(evicted.at(-10)!);
   assert.equal(store.takeMissedBytes(), -stepBytes);
@@ -91,11 +93,11 @@ test('the step grows if only the main queue causes misses', () => {
 
 test('the step stays small while both queues cause misses', () => {
   const { store, evicted } = storeWithMainEvictions();
-  write(store, 2_000, 30);
+  write(store, 20_000, 1_200);
   for (const [index, key] of evicted.slice(-10).entries()) {
     store.noteMiss(key);
     assert.equal(store.takeMissedBytes(), -stepBytes);
-    store.noteMiss(keyOf(1_010 + index));
+    store.noteMiss(keyOf(10_400 + index));
     assert.equal(store.takeMissedBytes(), stepBytes);
   }
 });
@@ -107,10 +109,10 @@ for (const [queue, sign] of [
   test(`the step for misses of the ${queue} queue stays small while another replica reports the opposite`, () => {
     const lastStep = (reportedBytes: number): number => {
       const { store, evicted } = storeWithMainEvictions();
-      write(store, 2_000, 30);
+      write(store, 20_000, 1_200);
       let bytes = 0;
       for (const [index, key] of evicted.slice(-12).entries()) {
-        store.noteMiss(queue === 'main' ? key : keyOf(1_010 + index));
+        store.noteMiss(queue === 'main' ? key : keyOf(10_400 + index));
         bytes = store.takeMissedBytes();
         assert.equal(store.takeMissedBytes(), 0);
         store.resizeSmallQueue(reportedBytes);
@@ -123,8 +125,8 @@ for (const [queue, sign] of [
   });
 
 test('the step also grows if evicted keys are written again without a read', () => {
-  const store = agedStore(1_000);
-  write(store, 900, 50);
+  const store = agedStore(4_000);
+  write(store, 3_900, 50);
   assert.equal(store.takeMissedBytes(), 50 * maxStepBytes);
 });
 
@@ -141,7 +143,8 @@ test('an inspection marks no key in any thread, but its misses count', () => {
   store.inspect(() => [store.view(keyOf(124)), store.noteMiss(keyOf(98))]);
   reader.inspect(() => [reader.view(keyOf(124)), reader.view(keyOf(97))]);
   store.noteMisses(reader.takeMisses()!);
-  assert.deepEqual([store.takeTouched(), reader.takeReads(), store.takeMissedBytes()], [[], undefined, 2 * stepBytes]);
+  assert.deepEqual([store.takeTouched(), reader.takeReads()], [[], undefined]);
+  assert.equal(store.takeMissedBytes(), 2 * limitedStepBytes);
 });
 
 test('keys that never existed, were deleted, or are read without touches change nothing', () => {
@@ -160,11 +163,29 @@ test('a key that the largest small queue would have lost counts only in the stat
 });
 
 test('a large entry among small ones asks for its own size', () => {
-  const store = agedStore(1_000);
+  const store = agedStore(20_000);
   write(store, 2e6, 1, 4_096);
-  write(store, 3e6, 300);
+  write(store, 3e6, 6_000);
   store.noteMiss(keyOf(2e6));
   assert.equal(store.takeMissedBytes(), 2 * 4_096);
+});
+
+test('a miss moves the boundary by at most 1% of the memory, also if only one queue causes misses', () => {
+  for (const capacity of [40, 200, 1_000]) {
+    const store = agedStore(capacity);
+    for (let key = capacity - 22; key < capacity - 2; key++) store.noteMiss(keyOf(key));
+    assert.equal(store.takeMissedBytes(), (20 * capacity * entryBytes) / 100);
+  }
+});
+
+test('the limit of the step follows the size of the entries that were missed recently', () => {
+  const store = agedStore(4_000);
+  write(store, 2e6, 1, 16_384);
+  write(store, 3e6, 1_500);
+  store.noteMiss(keyOf(2e6));
+  assert.equal(store.takeMissedBytes(), (4_000 * entryBytes) / 100);
+  for (let key = 0; key < 100; key++) store.noteMiss(keyOf(3e6 + key));
+  assert.equal(store.takeMissedBytes(), 100 * maxStepBytes);
 });
 
 test('many misses are estimated from a sample', () => {
@@ -195,7 +216,7 @@ test('a miss in another thread counts after its refill, but not if its key was e
   write(store, 5_000, 90);
   assert.equal(store.has(keyOf(5_000)), false);
   store.noteMisses(reader.takeMisses()!);
-  assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [stepBytes, 1]);
+  assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [limitedStepBytes, 1]);
   assert.equal(reader.takeMisses(), undefined);
 });
 
@@ -208,7 +229,7 @@ test('after a restore, misses in another thread count from the next eviction on,
   write(store, 200, 5);
   assert.equal(reader.view(keyOf(100)), undefined);
   store.noteMisses(reader.takeMisses()!);
-  assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [stepBytes, 2]);
+  assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [limitedStepBytes, 2]);
 });
 
 test('only version 2 shrinks the small queue with each eviction, and keeps it at a quarter or more', () => {

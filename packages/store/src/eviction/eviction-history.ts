@@ -15,8 +15,8 @@ const MIN_BUCKETS = 64;
 const BUCKET_WORDS = 16;
 /** Sampling may scale one miss up to this share of the memory. Otherwise one large entry could move the whole queue. */
 const MAX_SAMPLED_SHARE = 0.02;
-/** The approximate number of recent misses that `imbalance` averages. */
-const IMBALANCE_WINDOW = 8;
+/** The approximate number of recent misses that `imbalance` and `meanMissBytes` average. */
+const MISS_WINDOW = 8;
 
 /** A queue's clock advances by this many ticks for every `maxBytes` that the queue evicts. */
 const TICKS_PER_TURNOVER = 1024;
@@ -62,6 +62,8 @@ export class EvictionHistory {
    * Which queue caused the recent misses: a moving average from -1 (only the main queue) to 1 (only the small queue).
    */
   imbalance = 0;
+  /** The size of the entries that were recently missed: a moving average, or 0 before the first miss. */
+  meanMissBytes = 0;
   /** The sign of the last adjustment that this replica suggested, or 0 before the first. */
   suggestedSign = 0;
   readonly #host: HistoryHost;
@@ -122,7 +124,7 @@ export class EvictionHistory {
     if ((record & IS_COUNTED) === 0 && age <= this.#maxAge(isSmall)) {
       this.#words[at + 1] = record | IS_COUNTED | (weight > 1 ? IS_WEIGHTED : 0);
       this.missedBytes += this.#signedBytes(record, weight);
-      this.#updateImbalance(isSmall);
+      this.#updateAverages(record);
     }
     return weight * this.#evictionsPerRecord(record);
   }
@@ -137,7 +139,7 @@ export class EvictionHistory {
     const record = this.#words[at + 1]!;
     const isSmall = (record & IS_SMALL) !== 0;
     if (ageOf(record, isSmall ? this.smallClock : this.mainClock) > this.#maxAge(isSmall)) return;
-    if ((record & IS_COUNTED) === 0) this.#updateImbalance(isSmall);
+    if ((record & IS_COUNTED) === 0) this.#updateAverages(record);
     else this.missedBytes -= this.#signedBytes(record, (record & IS_WEIGHTED) === 0 ? 1 : MISS_STRIDE);
     this.#words[at + 1] = (record | IS_COUNTED) & ~IS_WEIGHTED;
     this.recreatedBytes += this.#signedBytes(record, 1);
@@ -152,8 +154,14 @@ export class EvictionHistory {
     if (bytes * this.suggestedSign < 0) this.#updateImbalance(/* isSmall */ bytes > 0);
   }
 
+  #updateAverages(missedRecord: number): void {
+    const bytes = bytesOf(missedRecord & SIZE_CLASS);
+    this.meanMissBytes += (bytes - this.meanMissBytes) / (this.meanMissBytes === 0 ? 1 : MISS_WINDOW);
+    this.#updateImbalance(/* isSmall */ (missedRecord & IS_SMALL) !== 0);
+  }
+
   #updateImbalance(isSmall: boolean): void {
-    this.imbalance += ((isSmall ? 1 : -1) - this.imbalance) / IMBALANCE_WINDOW;
+    this.imbalance += ((isSmall ? 1 : -1) - this.imbalance) / MISS_WINDOW;
   }
 
   /** How many evictions a sampled record represents. */

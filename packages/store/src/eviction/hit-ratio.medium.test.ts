@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { SeededRandom } from '@dcache/base';
 import {
   adaptationWorkloads,
   type CacheRequest,
@@ -57,6 +58,21 @@ test('the default policy adapts quickly if only a few small entries miss', () =>
     const ours = hitPercent(measuredStore(new Store({ seed, maxBytes: generatedCacheBytes })), requests);
     assert.ok(ours > hitPercent(exactLru(generatedCacheBytes), requests) - 5, `${name}: ${ours}%`);
   }
+});
+
+test('with room for 40 entries and skewed keys, the default policy has as many hits as version 3', () => {
+  const gains = Array.from({ length: 200 }, (_, at) => {
+    const random = new SeededRandom(at + 1);
+    const requests = Array.from({ length: 600 }, (): CacheRequest => {
+      const key = Math.floor(400 ** random.next());
+      return [random.next() < 0.5 ? 'get' : 'set', key, Math.round(500 * 20 ** random.next())];
+    });
+    const percentOf = (evictionVersion: 3 | 4): number =>
+      hitPercent(measuredStore(new Store({ seed, maxBytes: 40 * 3_200, evictionVersion })), requests);
+    return percentOf(4) - percentOf(3);
+  });
+  const mean = gains.reduce((sum, gain) => sum + gain) / gains.length;
+  assert.ok(mean >= 0, `${mean} points`);
 });
 
 test('the default policy adapts to counters, which only writes look up', () => {
