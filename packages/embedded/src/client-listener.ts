@@ -104,7 +104,9 @@ export class ClientListener {
       const server = createServer(options, (socket) => this.#accept(socket));
       try {
         await once(server.listen({ host, port: port || this.preferredPort, exclusive: true }), 'listening');
-        this.#servers.set(address, server);
+        // `close` cannot see a server that is still binding, so close it here. The next iteration then throws.
+        if (signal.aborted) server.close();
+        else this.#servers.set(address, server);
       } catch (error) {
         if (port === 0 && this.preferredPort !== 0) {
           // The preferred port is unavailable, so let the system choose.
