@@ -23,9 +23,9 @@ export async function checkImportReplacement(
       `${fault}; nothing was deleted. To import anyway, use --merge, after FLUSHDB or FLUSHALL if necessary`,
     );
   const info = await target.info();
-  // If the URL selects a database, all other databases must be empty.
+  // If the URL selects a database, all other databases must be empty, except for the fence key.
   for (const [other, keys] of keyCounts(info))
-    if (database !== undefined && other !== database)
+    if (database !== undefined && other !== database && (keys > 1 || !(await target.hasOnlyFence(other))))
       throw rejectionError(
         'precondition-failed',
         `the URL selects database ${database}, but --replace would also delete ${formatCount(keys, 'key')} in database ${other}`,

@@ -67,6 +67,14 @@ export class NodeTarget extends Target {
     return database === this.#fence.database && key.length === fenceKey.length && textOf(key) === fenceKey;
   }
 
+  override async hasOnlyFence(database: number): Promise<boolean> {
+    if (database !== this.#fence.database) return false;
+    // Read the names instead of subtracting from a key count, because another import may remove the fence meanwhile.
+    for await (const page of scanKeyPages((args) => this.#call(args, database)))
+      if (page.some((key) => !this.isFence({ database, key }))) return false;
+    return true;
+  }
+
   /**
    * Applies the writes in a fenced transaction. An abandoned attempt has no effect once the next attempt has started.
    */

@@ -81,6 +81,11 @@ export abstract class Target {
     return false;
   }
 
+  /** Whether a database contains no key other than the fence key, which a killed import leaves behind. */
+  async hasOnlyFence(_database: number): Promise<boolean> {
+    return false;
+  }
+
   protected async updateClock(wire: Wire): Promise<void> {
     this.#clock = (await readClock(wire)) ?? this.#clock;
   }
