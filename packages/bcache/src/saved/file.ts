@@ -84,14 +84,17 @@ export async function openChunks(path: string): Promise<FileHandle | undefined> 
   }
 }
 
-/** Reads and verifies each chunk. Throws a `CacheError` with code `damaged-file` if the file is invalid. */
-export async function* readChunks(path: string, file: FileHandle): AsyncGenerator<Uint8Array> {
+/**
+ * Reads and verifies each chunk. Throws a `CacheError` with code `damaged-file` if the file is invalid. Its message
+ * ends with `outcome`, which describes the effect on the cache.
+ */
+export async function* readChunks(path: string, file: FileHandle, outcome: string): AsyncGenerator<Uint8Array> {
   const stats = await file.stat();
   // Some file systems give a directory the size 0, so it would look like a damaged file. Reading it throws EISDIR.
   if (stats.isDirectory()) await file.read(Buffer.alloc(1), 0, 1, 0);
   const { size } = stats;
   const damagedError = (reason: string): CacheError =>
-    new CacheError('damaged-file', `cannot load ${path}: ${reason}; nothing was loaded`);
+    new CacheError('damaged-file', `cannot load ${path}: ${reason}; ${outcome}`);
   let at = 0;
   const readBytes = async (length: number): Promise<Buffer> => {
     if (at + length > size)

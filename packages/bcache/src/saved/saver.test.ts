@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { readdir, readFile, stat, writeFile } from 'node:fs/promises';
+import type { Stats } from 'node:fs';
+import { type FileHandle, open, readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { temporaryDirectory, until } from '@dcache/testing';
@@ -96,4 +97,23 @@ test('a file that is incomplete, damaged, of a later format or not a saved file 
     (await readdir(path)).filter((name) => name.endsWith('.tmp')),
     [],
   );
+});
+
+test('if the file is damaged after it was verified, the error does not claim that nothing was loaded', async (t) => {
+  const file = join(newDirectory(), 'cache');
+  const [before, cache] = [await createCache<string>(), await createCache<string>()];
+  t.after(() => Promise.all([before.close(), cache.close()]));
+  await before.set('key', 'value').save(file);
+  const whole = await readFile(file);
+  await using handle = await open(file);
+  const { mock } = t.mock.method(Object.getPrototypeOf(handle) as FileHandle, 'stat');
+  // Each pass over the file starts with `stat`. Remove the trailer before the second pass.
+  const truncate = async (): Promise<Stats> => {
+    await writeFile(file, whole.subarray(0, -8));
+    return stat(file);
+  };
+  mock.mockImplementationOnce(truncate as FileHandle['stat'], 1);
+  await assert.rejects(cache.load(file), { code: 'damaged-file', message: /truncated.*may be partially loaded/ });
+  assert.equal(cache.get('key'), 'value');
+  await assert.rejects(cache.load(file), { code: 'damaged-file', message: /truncated.*; nothing was loaded$/ });
 });
