@@ -5,7 +5,7 @@ import { type AddressInfo, createServer, type Server, Socket } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { requestHeaders } from '@dcache/grpc/client';
 import { turn, until } from '@dcache/testing';
-import type { ConnectError } from '../errors/connect-fault.js';
+import { type ConnectError, wantsTls } from '../errors/connect-fault.js';
 import { Channel } from './channel.js';
 import { dial } from './dial.js';
 import { Resolver } from './resolver.js';
@@ -137,3 +137,31 @@ test('a call whose deadline has passed does not start a TLS probe with a negativ
   const negativeDelays = mock.calls.map((call) => Number(call.arguments[1])).filter((ms) => ms < 0);
   assert.deepEqual(negativeDelays, []);
 });
+
+for (const ending of ['is aborted', 'reaches its deadline'])
+  test(`a call that ${ending} during the TLS probe does not hide the result from later calls`, async (t) => {
+    // Control the clock, so that the channel keeps backing off and no deadline passes before the probe starts.
+    let nowMs = 0;
+    t.mock.method(performance, 'now', () => nowMs);
+    const firstDeadlineMs = 60_000;
+    const aborting = new AbortController();
+    const server = createServer((socket) => {
+      socket.on('error', () => {});
+      socket.once('data', async (bytes: Buffer) => {
+        // The first call reaches its deadline when its connection fails, so it starts no probe.
+        nowMs = firstDeadlineMs;
+        const isProbe = bytes[0] === 0x16;
+        if (!isProbe) return void socket.end();
+        if (ending === 'is aborted') aborting.abort();
+        await interruptedCall;
+        const handshakeFailureAlert = Buffer.of(0x15, 3, 3, 0, 2, 2, 40);
+        socket.end(handshakeFailureAlert);
+      });
+    });
+    const channel = await channelTo(t, server);
+    await assert.rejects(channel.connect(firstDeadlineMs, undefined));
+    const deadlineMs = ending === 'is aborted' ? Number.POSITIVE_INFINITY : nowMs + 1;
+    const interruptedCall = assert.rejects(channel.connect(deadlineMs, aborting.signal));
+    await interruptedCall;
+    await assert.rejects(connect(channel), { fault: wantsTls });
+  });

@@ -138,16 +138,30 @@ export class Channel {
     });
   }
 
-  /** Checks whether only one side uses TLS. The result is cached until a connection succeeds. */
+  /**
+   * Checks whether only one side uses TLS. The result is cached until a connection succeeds. If the deadline passes or
+   * `signal` is aborted, the probe continues in the background, because an interrupted probe would cache no fault.
+   */
   async #probeTlsMismatch(deadlineMs: number, signal: AbortSignal | undefined): Promise<ConnectFault | undefined> {
     const { target, tls } = this.#route;
-    const timeoutMs = Math.min(probeTimeoutMs, deadlineMs - performance.now());
-    // With no time left, a probe would fail, and that failure would be cached for later calls.
-    if (timeoutMs <= 0) return this.#probeResult;
-    const combinedSignal = signal ? AbortSignal.any([signal, this.#closing.signal]) : this.#closing.signal;
-    this.#probeResult ??= tls
-      ? speaksHttp2(target, timeoutMs, combinedSignal).then((isSupported) => (isSupported ? speaksNoTls : undefined))
-      : speaksTls(target, timeoutMs, combinedSignal).then((isSupported) => (isSupported ? wantsTls : undefined));
-    return this.#probeResult;
+    const remainingMs = Math.max(0, deadlineMs - performance.now());
+    const closing = this.#closing.signal;
+    if (remainingMs > 0)
+      this.#probeResult ??= tls
+        ? speaksHttp2(target, probeTimeoutMs, closing).then((isSupported) => (isSupported ? speaksNoTls : undefined))
+        : speaksTls(target, probeTimeoutMs, closing).then((isSupported) => (isSupported ? wantsTls : undefined));
+    const result = this.#probeResult;
+    if (!result) return undefined;
+    return new Promise((resolve) => {
+      const settle = (fault: ConnectFault | undefined): void => {
+        clearTimeout(timer);
+        signal?.removeEventListener('abort', stopWaiting);
+        resolve(fault);
+      };
+      const stopWaiting = (): void => settle(undefined);
+      const timer = setTimeout(stopWaiting, Math.min(remainingMs, maxTimerMs));
+      signal?.addEventListener('abort', stopWaiting);
+      result.then(settle, stopWaiting);
+    });
   }
 }
