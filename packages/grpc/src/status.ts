@@ -47,8 +47,8 @@ export interface StatusError {
   readonly metadata?: { getMap(): Readonly<Record<string, string | Uint8Array>> } | undefined;
 }
 
-/** Names that the transport uses, which are dropped from a handler's trailers. Matches only lowercase names. */
-const reservedTrailerPattern = /^(grpc-(status|message)$|:|content-type$|te$|connection$|transfer-encoding$)/;
+/** Names that the transport uses, which are dropped from a handler's trailers. */
+const reservedTrailerPattern = /^(grpc-(status|message)$|:|content-type$|te$|connection$|transfer-encoding$)/i;
 
 /** A header value must not begin or end with a space (RFC 9113 §8.2.1). */
 const outerSpace = /^ | $/g;
