@@ -279,7 +279,8 @@ export class Driver {
         }
       }
     }
-    this.#scheduleTick();
+    // A listener may have stopped the node.
+    if (!this.#isStopped) this.#scheduleTick();
     if (listenerFailure !== undefined) {
       const { error } = listenerFailure;
       queueMicrotask(() => {

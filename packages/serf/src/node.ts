@@ -62,6 +62,7 @@ export class Serf extends EventEmitter<SerfEvents> {
   #tags: ReadonlyMap<string, string>;
   #state: State = 'new';
   #runningNode: RunningNode | undefined;
+  #startPromise: Promise<void> | undefined;
   /** Resumes a pending `leave()`. */
   #onLeft: (() => void) | undefined;
   /** When this member last joined others while it was alone. A recent join makes it the newcomer in a name conflict. */
@@ -89,14 +90,16 @@ export class Serf extends EventEmitter<SerfEvents> {
 
   /**
    * Binds UDP and TCP on one port and starts as a pool of one member. If there is a snapshot, it then tries to rejoin
-   * in the background. Throws `SerfError` `address-in-use`, `address`, `io` or `keyring`.
+   * in the background. Throws `SerfError` `address-in-use`, `address`, `io` or `keyring`. Throws `not-running`
+   * if `stop()` is called while the sockets are opening.
    */
   async start(): Promise<void> {
     if (this.#state !== 'new')
       throw new SerfError('not-running', `a Serf instance can be started only once; this one is ${this.#state}`);
     this.#state = 'starting';
     try {
-      await this.#start();
+      this.#startPromise = this.#start();
+      await this.#startPromise;
     } catch (error) {
       this.#state = 'stopped';
       throw error;
@@ -305,10 +308,16 @@ export class Serf extends EventEmitter<SerfEvents> {
       query: (query, payload) => this.query(query, payload),
     });
     const { core, driver, snapshot, endpoint } = node;
+    if (this.#state !== 'starting') {
+      await closeNode(node);
+      throw new SerfError('not-running', 'the node was stopped during startup; create a new Serf to start again');
+    }
     this.#runningNode = node;
     this.#state = 'running';
     // An empty call processes the core's initial effects and starts its timer.
     driver.run(() => {});
+    // A listener of the first event may have stopped the node.
+    if (this.#isClosed) return;
     snapshot?.start({
       clock,
       clocks: () => core.clocks,
@@ -393,16 +402,19 @@ export class Serf extends EventEmitter<SerfEvents> {
     );
   }
 
+  get #isClosed(): boolean {
+    return this.#state === 'stopped' || this.#state === 'left';
+  }
+
   async #close(state: 'left' | 'stopped'): Promise<void> {
-    if (this.#state === 'stopped' || this.#state === 'left') return;
+    if (this.#isClosed) return;
     this.#state = state;
     this.#stopSeekers();
     this.#queries.finish();
     this.#onLeft?.();
-    if (this.#runningNode === undefined) return;
-    this.#runningNode.driver.stop();
-    await this.#runningNode.snapshot?.close();
-    await this.#runningNode.transport.close();
+    if (this.#runningNode !== undefined) await closeNode(this.#runningNode);
+    // A pending `start()` closes what it has opened, and reports its error to its own caller.
+    else await this.#startPromise?.catch(() => {});
   }
 
   #stopSeekers(): void {
@@ -430,6 +442,12 @@ export class Serf extends EventEmitter<SerfEvents> {
     if (this.#runningNode === undefined) throw new SerfError('not-running', 'the node was never started');
     return this.#runningNode;
   }
+}
+
+async function closeNode({ driver, snapshot, transport }: RunningNode): Promise<void> {
+  driver.stop();
+  await snapshot?.close();
+  await transport.close();
 }
 
 /** `ip:port` of a member. */
