@@ -1,7 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ByteWriter, type Clock, silentLogger, systemClock, utf8 } from '@dcache/base';
-import { CommandType, DcacheError, encodeLogEntry } from '@dcache/protocol/commands';
+import { ByteWriter, type Clock, CollectionType, hostLimits, silentLogger, systemClock, utf8 } from '@dcache/base';
+import {
+  CommandType,
+  DcacheError,
+  encodeLogEntry,
+  type ItemsOperation,
+  ItemsOperationType,
+  type UpdateCommand,
+  UpdateType,
+} from '@dcache/protocol/commands';
 import { MemoryStorage } from '@dcache/raft';
 import type { Member } from '@dcache/serf';
 import { CacheStateMachine, writeIdentity } from '@dcache/state';
@@ -106,4 +114,47 @@ test('replaying a backup does not advance log time, because the founder may set 
     assert.ok(group.time.nowMs() < stampMs);
     return true;
   });
+});
+
+test('a sort is rejected if an unapplied write makes its source too large, and the source stays writable', async (t) => {
+  const group = newGroup(systemClock, true);
+  t.after(() => {
+    group.stopTasks();
+    return group.stop();
+  });
+  await group.start(true);
+  const listUpdate = (key: string, operation: ItemsOperation, replaces = false): UpdateCommand => ({
+    type: CommandType.update,
+    key: utf8(key),
+    update: { type: UpdateType.items, collection: CollectionType.list, event: 'rpush', operation, replaces },
+  });
+  const push = (key: string, count: number) =>
+    group.router.write(
+      listUpdate(key, { type: ItemsOperationType.insert, at: -1, elements: new Array(count).fill(utf8('1')) }),
+    );
+  // A list above the limit would take seconds to build, so the store reports that size for the lists of 7 elements.
+  const { store } = group.stateMachine;
+  const borrow = store.borrow.bind(store);
+  t.mock.method(store, 'borrow', (key: Uint8Array) => {
+    const entry = borrow(key);
+    if (entry?.collection?.size !== 7) return entry;
+    return { ...entry, collection: { size: hostLimits().request.sortedElements + 1 } };
+  });
+  // The sort of the longer source is prepared first.
+  for (const count of [1, 2_000]) {
+    const source = `source ${count}`;
+    await Promise.all([push('huge', 7), push(source, count)]);
+    const sorting = { order: 'number', isDescending: false, offset: 0, most: -1 } as const;
+    const renamed = group.router.write({
+      type: CommandType.update,
+      key: utf8('huge'),
+      update: { type: UpdateType.move, to: utf8(source), isCareful: false },
+    });
+    const sorted = group.router.write(
+      listUpdate('sorted', { type: ItemsOperationType.sort, from: utf8(source), ...sorting }, true),
+    );
+    await assert.rejects(sorted, { code: 'too-large' });
+    await renamed;
+    assert.equal((await push(source, 1)).count, 8);
+  }
 });

@@ -2,7 +2,7 @@ import { hostLimits } from '@dcache/base';
 import { CommandType, maxEntryBytes, type Reply } from '@dcache/protocol/commands';
 import type { LeaseTable } from '../lease/lease-table.js';
 import { LeaseView } from '../lease/lease-view.js';
-import { checkApplyMemory } from '../log/apply-memory.js';
+import { ApplyMemoryCheck } from '../log/apply-memory.js';
 import { FeatureGate } from '../log/feature-gate.js';
 import { GroupCommit, type Propose } from '../log/group-commit.js';
 import { LongWrites } from '../log/long-writes.js';
@@ -156,10 +156,8 @@ function createWritePath(
       // If Raft is out of space too, prefer its error, which lists the nodes whose disks are full.
       if (volume.maxBytes < Number.POSITIVE_INFINITY && !log.node.isOutOfSpace) volume.check(command);
     },
-    delay: (command) => {
-      checkApplyMemory(command, stateMachine.store);
-      return longWrites.delay(command);
-    },
+    newBatchCheck: (pendingEntries) => new ApplyMemoryCheck(stateMachine.store, pendingEntries),
+    delay: (command) => longWrites.delay(command),
     beforeEntry: (commands) => longWrites.beforeEntry(commands),
     conflict: (command) => longWrites.conflict(command),
     confirm: () => options.confirmLease?.(),

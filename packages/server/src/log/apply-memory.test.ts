@@ -1,0 +1,76 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { CollectionType, collectionFlags, equalBytes, hostLimits, utf8 } from '@dcache/base';
+import {
+  type Command,
+  CommandType,
+  type ItemsOperation,
+  ItemsOperationType,
+  keyIn,
+  type UpdateCommand,
+  UpdateType,
+} from '@dcache/protocol/commands';
+import type { Store } from '@dcache/store';
+import { ApplyMemoryCheck } from './apply-memory.js';
+
+const huge = utf8('huge');
+const full = utf8('full');
+const source = utf8('source');
+const other = utf8('other');
+const limit = hostLimits().request.sortedElements;
+const sizes = [
+  [huge, limit + 1],
+  [full, limit],
+  [keyIn(1, source), limit + 1],
+] as const;
+const store = {
+  peekMeta: () => ({ flags: collectionFlags(CollectionType.list) }),
+  borrow: (key: Uint8Array) => ({ collection: { size: sizes.find(([name]) => equalBytes(name, key))?.[1] ?? 0 } }),
+} as unknown as Store;
+
+const change = (key: Uint8Array, operation: ItemsOperation): UpdateCommand => ({
+  type: CommandType.update,
+  key,
+  update: { type: UpdateType.items, collection: CollectionType.list, event: 'rpush', operation, replaces: false },
+});
+const rename = (key: Uint8Array, to: Uint8Array): UpdateCommand => ({
+  type: CommandType.update,
+  key,
+  update: { type: UpdateType.move, to, isCareful: false },
+});
+const combine = (how: 'union' | 'intersection', keys: Uint8Array[]): UpdateCommand =>
+  change(source, { type: ItemsOperationType.combine, keys, combining: { how, weights: [], aggregate: 'sum' } });
+const push = change(source, { type: ItemsOperationType.insert, at: -1, elements: [other] });
+const transfer = change(huge, { type: ItemsOperationType.transfer, to: source, member: other, from: 0, at: 0 });
+const sort = change(other, {
+  type: ItemsOperationType.sort,
+  from: source,
+  order: 'number',
+  isDescending: false,
+  offset: 0,
+  most: -1,
+});
+
+test('a sort is rejected only if pending entries or earlier writes of its batch can exceed the limit', () => {
+  const cases: [name: string, isRejected: boolean, earlier: Command[]][] = [
+    ['small writes', false, [push, transfer]],
+    ['another key', false, [rename(huge, other)]],
+    ['at the limit', false, [rename(full, source)]],
+    ['intersection', false, [combine('intersection', [huge, full])]],
+    ['other databases', false, [{ type: CommandType.swap, databases: [1, 2] }]],
+    ['two renames', true, [rename(huge, other), rename(other, source)]],
+    ['push', true, [rename(full, source), push]],
+    ['transfer', true, [rename(full, source), transfer]],
+    ['union', true, [combine('union', [full, huge])]],
+    ['swap', true, [{ type: CommandType.swap, databases: [0, 1] }]],
+    ['transaction', true, [{ type: CommandType.transaction, checks: [], writes: [rename(huge, source)] }]],
+  ];
+  for (const [name, isRejected, earlier] of cases) {
+    const sameBatch = new ApplyMemoryCheck(store, []);
+    for (const command of earlier) sameBatch.check(command);
+    for (const batch of [sameBatch, new ApplyMemoryCheck(store, [earlier])]) {
+      if (isRejected) assert.throws(() => batch.check(sort), { code: 'too-large' }, name);
+      else assert.doesNotThrow(() => batch.check(sort), name);
+    }
+  }
+});
