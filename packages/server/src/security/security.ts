@@ -39,6 +39,8 @@ export class Security {
     this.#clients = new ClientSecurity(options, clock.wallMs());
     this.tls = this.#clients.tls;
     this.tokens = this.#clients.tokens;
+    // Record the contents now, so that the first poll detects a change made before `start`.
+    this.#lastContents = this.#readFiles();
     this.keyring = loadKeyring(options);
     checkBindings(options);
     this.provesPeersByToken = this.tokens !== undefined && !this.keyring && !this.tls?.provesNames;
@@ -59,7 +61,6 @@ export class Security {
 
   /** Starts polling the files for changes. */
   start(): void {
-    this.#lastContents = this.#readFiles();
     this.#stopWatching = this.#clock.every(pollIntervalMs, () => {
       const contents = this.#readFiles();
       if (contents === this.#lastContents) return;
