@@ -23,8 +23,10 @@ function failWith(code: string): Promise<never> {
 test('a log whose identity is damaged or missing does not get a new identity', async () => {
   const disk = new SimulatedDisk();
   await (await open(disk)).close();
-  await replaceFile(disk.mount(), directory, 'identity.json', utf8('{"format'));
-  await assert.rejects(open(disk), { code: 'corrupt', message: /identity\.json/ });
+  for (const text of ['{"format', 'null']) {
+    await replaceFile(disk.mount(), directory, 'identity.json', utf8(text));
+    await assert.rejects(open(disk), { code: 'corrupt', message: /identity\.json/ });
+  }
   disk.remove(`${directory}/identity.json`);
   await assert.rejects(open(disk), { code: 'foreign', message: /identity\.json is missing/ });
 });

@@ -65,12 +65,13 @@ export function writeIdentity(fileSystem: FileSystem, directory: string, identit
 }
 
 function parse(text: string, path: string): Identity {
-  let value: { format?: unknown; nodeId?: unknown; clusterId?: unknown; checksum?: unknown };
+  let value: { format?: unknown; nodeId?: unknown; clusterId?: unknown; checksum?: unknown } | null;
   try {
     value = JSON.parse(text);
   } catch (cause) {
     throw new RaftError('corrupt', `${path} is not JSON`, { cause });
   }
+  if (value === null) throw new RaftError('corrupt', `${path} is not a JSON object`);
   if (value.format !== format) throw unknownFormatError(path, value.format, format);
   const { nodeId, clusterId } = value;
   const isValidNodeId = typeof nodeId === 'number' && Number.isSafeInteger(nodeId) && nodeId >= 1 && nodeId < 2 ** 52;
