@@ -15,12 +15,14 @@ import { ApplyMemoryCheck } from './apply-memory.js';
 
 const huge = utf8('huge');
 const full = utf8('full');
+const almostFull = utf8('almost full');
 const source = utf8('source');
 const other = utf8('other');
 const limit = hostLimits().request.sortedElements;
 const sizes = [
   [huge, limit + 1],
   [full, limit],
+  [almostFull, limit - 1],
   [keyIn(1, source), limit + 1],
 ] as const;
 const store = {
@@ -41,6 +43,10 @@ const rename = (key: Uint8Array, to: Uint8Array): UpdateCommand => ({
 const combine = (how: 'union' | 'intersection', keys: Uint8Array[]): UpdateCommand =>
   change(source, { type: ItemsOperationType.combine, keys, combining: { how, weights: [], aggregate: 'sum' } });
 const push = change(source, { type: ItemsOperationType.insert, at: -1, elements: [other] });
+const items = [{ member: other, value: other, score: 0 }];
+const put = change(source, { type: ItemsOperationType.put, items, rules: 0 });
+const putTimed = change(source, { type: ItemsOperationType.putTimed, items, rules: 0, expiry: undefined });
+const beside = change(source, { type: ItemsOperationType.beside, element: other, pivot: other, isAfter: true });
 const transfer = change(huge, { type: ItemsOperationType.transfer, to: source, member: other, from: 0, at: 0 });
 const sort = change(other, {
   type: ItemsOperationType.sort,
@@ -60,6 +66,10 @@ test('a sort is rejected only if pending entries or earlier writes of its batch 
     ['other databases', false, [{ type: CommandType.swap, databases: [1, 2] }]],
     ['two renames', true, [rename(huge, other), rename(other, source)]],
     ['push', true, [rename(full, source), push]],
+    ['put', true, [rename(full, source), put]],
+    ['timed put', true, [rename(full, source), putTimed]],
+    ['insert beside a pivot', true, [rename(full, source), beside]],
+    ['a smaller replacement, which may fail', true, [rename(huge, source), rename(other, source)]],
     ['transfer', true, [rename(full, source), transfer]],
     ['union', true, [combine('union', [full, huge])]],
     ['swap', true, [{ type: CommandType.swap, databases: [0, 1] }]],
@@ -72,5 +82,23 @@ test('a sort is rejected only if pending entries or earlier writes of its batch 
       if (isRejected) assert.throws(() => batch.check(sort), { code: 'too-large' }, name);
       else assert.doesNotThrow(() => batch.check(sort), name);
     }
+  }
+});
+
+test('the preparation of a sort is checked like the sort', () => {
+  const prepare = { type: CommandType.prepare, key: sort.key, update: sort.update } as Command;
+  assert.doesNotThrow(() => new ApplyMemoryCheck(store, []).check(prepare));
+  assert.throws(() => new ApplyMemoryCheck(store, [[rename(huge, source)]]).check(prepare), { code: 'too-large' });
+});
+
+test('an earlier write counts only once if a batch contains several sorts', () => {
+  const writes = [rename(almostFull, source), push];
+  const sameBatch = new ApplyMemoryCheck(store, []);
+  for (const command of writes) sameBatch.check(command);
+  for (const batch of [sameBatch, new ApplyMemoryCheck(store, [writes])]) {
+    batch.check(sort);
+    assert.doesNotThrow(() => batch.check(sort));
+    batch.check(push);
+    assert.throws(() => batch.check(sort), { code: 'too-large' });
   }
 });
