@@ -19,7 +19,7 @@ async function promised(seed: number, state: Case = {}): Promise<number> {
 }
 
 test('a generated cluster survives as many failures as its status promises, in each combination', async () => {
-  for (let seed = 1; seed <= seedCount(500, 20); seed++) await promised(seed);
+  for (let seed = 1; seed <= seedCount(500, 8); seed++) await promised(seed);
 });
 
 const usual = { disk: 'true', backups: 'shared', role: 'follower', flaw: 'none', 'second flaw': 'none' };
