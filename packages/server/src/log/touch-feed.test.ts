@@ -111,8 +111,8 @@ test('a recreated key counts as one miss in the cluster, whichever nodes have re
     await report();
     replicas.set('new10');
     await report();
-    // The history rounds the entry's 245 bytes down to 240.
-    assert.equal(replicas.machines[0]!.store.extraSmallBytes, 2 * 240, `readers: ${readers}`);
+    // In a cache this small, one miss moves the boundary by 1% of the 30,000 bytes.
+    assert.equal(replicas.machines[0]!.store.extraSmallBytes, 300, `readers: ${readers}`);
   }
 });
 
