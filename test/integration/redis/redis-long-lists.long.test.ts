@@ -1,6 +1,7 @@
 /** Commands with tens of thousands of arguments run in steps or parts. They have the same result as in a transaction. */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
+import { onlyInFullRun } from '@dcache/testing';
 import { Cluster, type Node, ofCluster } from '../support/harness.js';
 import { RespWire } from '../support/resp-wire.js';
 
@@ -97,7 +98,7 @@ describe('long lists of arguments', ofCluster, () => {
     assert(atMs >= startMs + 999_000 && atMs <= Date.now() + 1_001_000, `${atMs - startMs} ms`);
   });
 
-  test('commands with many ids of a stream run in parts', async () => {
+  test('commands with many ids of a stream run in parts', { skip: onlyInFullRun }, async () => {
     for (const words of [
       ['XCLAIM', '{k}', 'g', 'd', '0', ...ids, 'FORCE', 'JUSTID'],
       ['XACK', '{k}', 'g', ...ids],

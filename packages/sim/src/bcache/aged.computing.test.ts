@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seedCount } from '@dcache/testing';
+import { onlyInFullRun, seedCount } from '@dcache/testing';
 import { AgedPool, smallTable } from '#test/bcache-aged-pool.js';
 import { openOf } from '#test/bcache-open.js';
 import { bcacheWith } from './bundle.js';
@@ -50,7 +50,7 @@ for (const [bug, story, fault, ...changes] of [
   ['a filler does not vouch', 'fill', /lacks/, ['replicator.vouch(updates)', '{}']],
   ['a filler forgets writes of its key', 'fill', /outdated/, ['this.fills.removed(hash, stamp)', '']],
 ] as const)
-  test(`the simulation of aged pools finds a planted bug: ${bug}`, async () => {
+  test(`the simulation of aged pools finds a planted bug: ${bug}`, { skip: onlyInFullRun }, async () => {
     const open = openOf(await bcacheWith(smallTable, ...changes));
     for (let seed = 0; seed < 20; seed++)
       if ((await new AgedPool(seed, open)[story]()).some((found) => fault.test(found))) return;

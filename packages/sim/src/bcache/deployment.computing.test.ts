@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seedCount } from '@dcache/testing';
+import { onlyInFullRun, seedCount } from '@dcache/testing';
 import { createCache } from 'bcache';
 import { Deployment } from '#test/bcache-deployment.js';
 import { bcacheWith } from './bundle.js';
@@ -43,7 +43,7 @@ for (const [bug, story, right, wrong] of [
   ['the lease passes through all nodes', 'fill', 'if (claim.hasSeenFailure)', 'if (false)'],
   ['one failure lets all nodes fill', 'fill', 'if (claim.hasSeenFailure)', 'if (true)'],
 ] as const)
-  test(`the simulation finds a planted bug: ${bug}`, async () => {
+  test(`the simulation finds a planted bug: ${bug}`, { skip: onlyInFullRun }, async () => {
     const variant = await bcacheWith([right, wrong]);
     for (let seed = 0; seed < 200; seed++)
       if ((await new Deployment(seed, variant.createCache)[story]()).length > 0) return;
