@@ -142,6 +142,27 @@ test('a prepared update has the same effect as another one, also if its collecti
   }
 });
 
+test('a prepared sort does not read a source that was replaced before its first step', () => {
+  const sorting = change(list, 'to', sort('numbers', 'text'));
+  const move = { type: UpdateType.move, to: utf8('numbers'), isCareful: false } as const;
+  const rename: Command = { type: CommandType.update, key: utf8('l'), update: move };
+  const [replaced, unchanged, plain] = [filled(), filled(), filled()];
+  const countSteps = ({ inner }: Machine): number => {
+    let steps = 0;
+    while (inner.preparations.step()) steps++;
+    return steps;
+  };
+  unchanged.one(prepare(sorting));
+  assert(countSteps(unchanged) > size / 1_000);
+
+  // The new source could be too large for the heap.
+  replaced.one(prepare(sorting));
+  assert.deepEqual(replaced.one(rename), plain.one(rename));
+  assert.equal(countSteps(replaced), 1);
+  assert.deepEqual(replaced.one(sorting), plain.one(sorting));
+  assert.equal(replaced.inner.stateHash(), plain.inner.stateHash());
+});
+
 test('a result that no update takes is deleted, also after the store has been emptied', () => {
   const machine = filled();
   const { inner } = machine;

@@ -10,6 +10,7 @@ import {
 import {
   CommandType,
   commandBytes,
+  ItemsOperationType,
   type ItemsUpdate,
   type PrepareCommand,
   readCommand,
@@ -36,6 +37,8 @@ class Preparation {
   readonly #readRevisions: (readonly [key: Uint8Array, revision: number | undefined])[] = [];
   /** The source collections, which keep their contents until they are released, even if their keys change. */
   readonly #pinned: KeptCollection[] = [];
+  /** For a sort, the revision of its source at the `prepare` command's position in the log. */
+  readonly #sortSourceRevision: number | undefined;
   readonly #steps: Steps<Prepared | undefined>;
   /** The collection that the steps change. */
   #draft: CollectionDraft | undefined;
@@ -55,6 +58,7 @@ class Preparation {
     this.key = Uint8Array.from(key);
     this.encodedCommand = encodePrepareCommand(key, update).slice();
     this.#store = store;
+    this.#sortSourceRevision = sortSourceRevision(store, update);
     this.#steps = this.#prepare(stampMs);
   }
 
@@ -101,6 +105,9 @@ class Preparation {
   *#prepare(stampMs: number): Steps<Prepared | undefined> {
     const { key, update } = readCommand(new ByteReader(this.encodedCommand)) as PrepareCommand;
     const { collection: type, operation, replaces } = update;
+    // A node that replays its log applies later entries before the first step. They may have made the source of a sort
+    // too large for the heap, and the leader has checked only the earlier size.
+    if (sortSourceRevision(this.#store, update) !== this.#sortSourceRevision) return undefined;
     const pin = (sourceKey: Uint8Array): KeptCollection | null | undefined => this.#pin(sourceKey);
     if (isDerivation(operation)) {
       const derived = yield* deriveItemsInSteps(this.#store, type, operation, pin);
@@ -199,6 +206,11 @@ export class Preparations {
     this.#preparations.splice(this.#preparations.indexOf(preparation), 1);
     preparation.discard();
   }
+}
+
+/** Returns undefined if the update is not a sort, or if its source is missing. */
+function sortSourceRevision(store: Store, { operation }: ItemsUpdate): number | undefined {
+  return operation.type === ItemsOperationType.sort ? store.peekMeta(operation.from)?.revision : undefined;
 }
 
 function encodePrepareCommand(key: Uint8Array, update: ItemsUpdate): Uint8Array {
