@@ -7,6 +7,7 @@ import {
   type ItemRange,
   type ItemsOperation,
   ItemsOperationType,
+  keyIn,
   type UpdateCommand,
   UpdateType,
 } from '@dcache/protocol';
@@ -184,4 +185,30 @@ test('a result that no update takes is deleted, also after the store has been em
   machine.one(union);
   while (preparations.step());
   assert.equal(inner.store.has(union.key), false);
+});
+
+test('a prepared sort does not read a source that was created or swapped in before its first step', () => {
+  const sorting = change(list, 'to', sort('source', 'text'));
+  const renameTo = (to: Uint8Array): Command => ({
+    type: CommandType.update,
+    key: utf8('l'),
+    update: { type: UpdateType.move, to, isCareful: false },
+  });
+  const createSmall = change(list, 'source', { type: ItemsOperationType.insert, at: 0, elements: [utf8('one')] });
+  // A swap keeps the revisions, so the new source is older than the one that it replaces.
+  const swap: Command = { type: CommandType.swap, databases: [0, 1], checksKeys: true };
+  for (const { before, after } of [
+    { before: [], after: renameTo(utf8('source')) },
+    { before: [renameTo(keyIn(1, utf8('source'))), createSmall], after: swap },
+  ]) {
+    const [prepared, plain] = [filled(), filled()];
+    const { preparations } = prepared.inner;
+    prepared.apply(...before, prepare(sorting), after);
+    plain.apply(...before, after);
+    assert.deepEqual([preparations.step(), preparations.step()], [true, false]);
+    const reply = prepared.one(sorting);
+    assert.equal(reply.count, 1_500);
+    assert.deepEqual(reply, plain.one(sorting));
+    assert.equal(prepared.inner.stateHash(), plain.inner.stateHash());
+  }
 });
