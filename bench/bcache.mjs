@@ -13,6 +13,7 @@ import { Cacheable, KeyvCacheableMemory } from 'cacheable';
 import { Keyv } from 'keyv';
 import { LRUCache } from 'lru-cache';
 import { createCache } from '../packages/bcache/dist/index.js';
+import { redisProgram } from './redis.mjs';
 
 const here = fileURLToPath(import.meta.url);
 const parts = process.argv.slice(2).filter((arg) => !arg.startsWith('-'));
@@ -127,7 +128,7 @@ const tierRounds = 45;
  */
 async function benchStore() {
   const port = await freePort();
-  const redis = spawn('redis-server', ['--port', `${port}`, '--bind', '127.0.0.1', '--save', ''], { stdio: 'ignore' });
+  const redis = spawn(redisProgram, ['--port', `${port}`, '--bind', '127.0.0.1', '--save', ''], { stdio: 'ignore' });
   await new Promise((resolve) => setTimeout(resolve, 500));
   const readers = tierLibraries.map((name) => new RemoteNode(name, { port }, `--tier=${name}`));
   await Promise.all(readers.map((reader) => reader.started));

@@ -12,6 +12,7 @@ import { Client } from '@dcache/client';
 import { eventually, freePort } from '@dcache/testing';
 import { createClient } from 'redis';
 import { Bench, median } from './cluster.mjs';
+import { redisProgram } from './redis.mjs';
 
 const { values } = parseArgs({
   options: {
@@ -41,7 +42,7 @@ async function compare(rounds, ms) {
   const ends = [];
   try {
     const redis = await freePort();
-    bench.start('redis-server', ['--port', `${redis}`, '--bind', '127.0.0.1', '--save', '', '--dir', bench.folder]);
+    bench.start(redisProgram, ['--port', `${redis}`, '--bind', '127.0.0.1', '--save', '', '--dir', bench.folder]);
     const passing = fork(new URL(import.meta.url), ['--relay', `${redis}`]);
     ends.push(() => passing.kill());
     const [relayed] = await once(passing, 'message');

@@ -36,7 +36,7 @@ let maxBytes = (options.container * mib) / 4;
 async function start(kind) {
   const backup = options.backup === 'yes' ? pathToFileURL(join(bench.folder, 'backup')).href : undefined;
   const { child, rpc } = await (kind === 'redis'
-    ? startRedis(bench, ['--appendonly', 'yes', '--maxmemory', `${maxBytes}`], process.env.NEW_REDIS_SERVER)
+    ? startRedis(bench, ['--appendonly', 'yes', '--maxmemory', `${maxBytes}`])
     : startEmbedded(bench, options.lib, { dataDir: join(bench.folder, 'data'), backup }, Number(options.container)));
   const client = new Redis(rpc, '127.0.0.1', { maxRetriesPerRequest: null, retryStrategy: () => null });
   await client.dbsize();

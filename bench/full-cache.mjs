@@ -1,6 +1,6 @@
 // Hit ratios of full servers, beside those of Redis:
 //
-//   npm run bench -- full-cache [--keys 4000] [--turnovers 8] [--rate 15000] [--trace FILE.gz] [--only WORKLOAD,…] [--redis PROGRAM]
+//   npm run bench -- full-cache [--keys 4000] [--turnovers 8] [--rate 15000] [--trace FILE.gz] [--only WORKLOAD,…]
 //
 // Each server has room for about `keys` keys, and gets at most `rate` requests a second. The second half of a workload is measured.
 // The servers count memory differently, so each result also shows its distance from an exact LRU with the same amount of values.
@@ -12,7 +12,7 @@ import { Redis } from 'ioredis';
 import { Bench, optionsOf } from './cluster.mjs';
 import { startRedis } from './redis.mjs';
 
-const options = optionsOf({ keys: '4000', turnovers: '8', rate: '15000', trace: '', only: '', redis: 'redis-server' });
+const options = optionsOf({ keys: '4000', turnovers: '8', rate: '15000', trace: '', only: '' });
 const capacity = Number(options.keys);
 const batchRequests = 200;
 const meanBytes = 500;
@@ -39,9 +39,7 @@ async function dcache(count, eviction) {
 
 /** Its limit is the memory that it uses with `capacity` keys. */
 async function redis(policy) {
-  const client = connect(
-    await startRedis(bench, ['--maxmemory-policy', policy, '--latency-tracking', 'no'], options.redis),
-  );
+  const client = connect(await startRedis(bench, ['--maxmemory-policy', policy, '--latency-tracking', 'no']));
   for (let key = 0; key < capacity; key++) await client.set(key, 'x'.repeat(meanBytes), 'EX', 86_400);
   await client.config('SET', 'maxmemory', /used_memory:(\d+)/.exec(await client.info('memory'))[1]);
   return [client];

@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { eventually, freePort } from '@dcache/testing';
 import { Bench } from './cluster.mjs';
+import { redisProgram } from './redis.mjs';
 
 const { keys = '10000000', nodes = '1' } = parseArgs({
   options: { keys: { type: 'string' }, nodes: { type: 'string' } },
@@ -49,7 +50,7 @@ const bench = new Bench();
 try {
   const [source, gossip] = [await freePort(), await freePort()];
   const settings = ['--bind', '127.0.0.1', '--save', '', '--enable-debug-command', 'yes', '--rdbcompression', 'no'];
-  bench.start('redis-server', ['--port', `${source}`, '--dir', bench.folder, ...settings]);
+  bench.start(redisProgram, ['--port', `${source}`, '--dir', bench.folder, ...settings]);
   await eventually('Redis answers', () => ask(source, 'PING') === 'PONG');
   ask(source, 'DEBUG', 'POPULATE', keys, 'key', '100');
   ask(source, 'SAVE');

@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { eventually, freePort } from '@dcache/testing';
 import { Bench, byRole, median, medianUs, optionsOf, output, processorUs } from './cluster.mjs';
+import { redisProgram } from './redis.mjs';
 
 const options = optionsOf({ rounds: '5', messages: '30000', also: '' });
 const payload = 'x'.repeat(100);
@@ -55,7 +56,7 @@ try {
   const rpc = await freePort();
   const redis = {
     rpc,
-    child: bench.start('redis-server', ['--port', String(rpc), '--bind', '127.0.0.1', '--save', '']),
+    child: bench.start(redisProgram, ['--port', String(rpc), '--bind', '127.0.0.1', '--save', '']),
   };
   await eventually('Redis', async () => (await open(redis, 'PING')).destroy());
   const setups = [{ name: 'Redis', nodes: [redis], rounds: [] }];

@@ -53,7 +53,7 @@ function summary(values, digits) {
 
 const bench = new Bench();
 try {
-  const redis = await startRedis(bench, [], process.env.NEW_REDIS_SERVER);
+  const redis = await startRedis(bench);
   const { setup, phases } = await record(loadClients(options.packages), redis.rpc, jobs);
   const servers = [];
   for (const lib of options.other?.split(',') ?? []) servers.push(playerOf(lib, await startEmbedded(bench, lib)));

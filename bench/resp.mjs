@@ -246,7 +246,7 @@ try {
     embedded: async () => [await startEmbedded(bench, ownLib, { maxBytes: cacheBytes, eviction: 's3fifo' })],
   };
   const redisFlags = ['--maxmemory', String(cacheBytes), '--maxmemory-policy', 'allkeys-lru'];
-  const servers = [[await startRedis(bench, redisFlags, process.env.NEW_REDIS_SERVER)]];
+  const servers = [[await startRedis(bench, redisFlags)]];
   for (const name of values.setups.split(',')) servers.push(await setups[name]());
   console.log(`| command | bytes | pipeline | Redis, µs | ${values.setups.replaceAll(',', ' | ')} |`);
   for (const size of numbers(values.sizes)) {

@@ -1,7 +1,7 @@
 // How long a Redis server for a test takes from its start to its first reply, and to stop: `dcache/testing`, and redis-server as a
 // process of its own, also with the package redis-memory-server (needs redis-server and a package registry). Prints medians of
 // 21 rounds in turns, in milliseconds.
-import { spawn, spawnSync } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { startRedis } from '../packages/server/dist/solo/testing.js';
+import { redisProgram } from './redis.mjs';
 
 const rounds = 21;
 const port = 26_379;
@@ -32,13 +33,16 @@ const { status, stderr } = spawnSync(
 if (status !== 0) throw new Error(`redis-memory-server cannot be installed: ${stderr}`);
 const { RedisMemoryServer } = createRequire(join(folder, 'package.json'))('redis-memory-server');
 
+// The package needs an absolute path.
+const systemBinary = execFileSync('which', [redisProgram], { encoding: 'utf8' }).trim();
+
 const servers = {
   'dcache/testing': async () => {
     const redis = await startRedis();
     return { url: redis.url, stop: () => redis.stop() };
   },
   'redis-server': async () => {
-    const child = spawn('redis-server', ['--port', port, '--bind', '127.0.0.1', '--save', ''], { stdio: 'ignore' });
+    const child = spawn(redisProgram, ['--port', port, '--bind', '127.0.0.1', '--save', ''], { stdio: 'ignore' });
     const stop = async () => {
       child.kill();
       await once(child, 'exit');
@@ -46,7 +50,7 @@ const servers = {
     return { url: `redis://127.0.0.1:${port}`, stop };
   },
   'redis-memory-server': async () => {
-    const redis = new RedisMemoryServer({ binary: { systemBinary: '/usr/bin/redis-server' } });
+    const redis = new RedisMemoryServer({ binary: { systemBinary } });
     return { url: `redis://${await redis.getHost()}:${await redis.getPort()}`, stop: () => redis.stop() };
   },
 };

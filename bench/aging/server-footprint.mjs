@@ -29,7 +29,7 @@ const starters = {
     const flags = ['--appendonly', isDurable ? 'yes' : 'no', '--replica-serve-stale-data', 'no'];
     if (isLimited) flags.push('--maxmemory', String(limitBytes), '--maxmemory-policy', 'allkeys-lru');
     if (leader) flags.push('--replicaof', '127.0.0.1', String(leader.rpc));
-    return startRedis(bench, flags, process.env.NEW_REDIS_SERVER);
+    return startRedis(bench, flags);
   },
   async node(bench) {
     const rpc = await freePort();

@@ -58,8 +58,7 @@ function redis(fsync, replicas = 0) {
     const { bench, host = '127.0.0.1' } = context;
     const flags = ['--appendonly', 'yes', '--appendfsync', fsync, '--repl-diskless-sync-delay', '0'];
     if (context.host) flags.push('--bind', '127.0.0.1', host, '--protected-mode', 'no');
-    const startServer = (...more) =>
-      startRedis(bench, ['--dir', newFolder(context), ...flags, ...more], process.env.NEW_REDIS_SERVER);
+    const startServer = (...more) => startRedis(bench, ['--dir', newFolder(context), ...flags, ...more]);
     const { rpc } = await startServer();
     for (let i = 0; i < replicas; i++) await startServer('--replicaof', host, String(rpc));
     return startApplication(context, { url: `redis://${host}:${rpc}`, waitsForReplica: replicas > 0 });

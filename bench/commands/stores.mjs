@@ -8,7 +8,7 @@ export const threadMs = (schedstat) => Number.parseInt(readFileSync(schedstat, '
 
 /** Returns Redis, followed by a node for each directory in `libs`. */
 export async function startStores(bench, Redis, libs) {
-  const stores = [await storeOf(await startRedis(bench, ['--appendonly', 'yes'], process.env.NEW_REDIS_SERVER), Redis)];
+  const stores = [await storeOf(await startRedis(bench, ['--appendonly', 'yes']), Redis)];
   for (const lib of libs) {
     const dataDir = mkdtempSync(join(bench.folder, 'data-'));
     stores.push(await storeOf(await startEmbedded(bench, lib, { dataDir, fsync: 'everysec' }), Redis));
