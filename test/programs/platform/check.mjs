@@ -96,7 +96,9 @@ async function play(name, platform) {
   assert.doesNotMatch(platform.log.join(''), /an operation failed/, 'a node has had an unhandled exception');
   assert.equal(doubleLocks, 0, 'a lock had two holders');
   const waitMs = { 'crash-loop': 1_000, chaos: 40_000, partition: 20_000 }[name] ?? 2_000;
-  assert.equal(errors.length, 0, [...new Set(errors)].join('\n'));
+  // Two kills in a row can end the majority. The outcome of a write is then unknown (docs/failover.md#what-clients-see).
+  const unexpected = errors.filter(({ isUnknownAfterRestore }) => !(isUnknownAfterRestore && name === 'chaos'));
+  assert.equal(unexpected.length, 0, [...new Set(unexpected.map(({ message }) => message))].join('\n'));
   assert.ok(values.untimed || longestMs <= waitMs, 'a request has waited too long');
   assert.ok(lost === 0 && keys >= 1_000 * Number(values.megabytes), 'acknowledged writes are lost');
   // The jobs of a killed worker run again on Redis too.

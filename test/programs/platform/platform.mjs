@@ -24,6 +24,7 @@ class Instance {
   mayEnd = false;
   /** Its own requests then fail with any Redis. */
   isKilled = false;
+  killedAtMs;
   #child;
   #port;
 
@@ -65,6 +66,7 @@ class Instance {
   kill() {
     this.mayEnd = !this.hasCrashed;
     this.isKilled = true;
+    this.killedAtMs ??= Date.now();
     this.signal('SIGKILL');
     return this.exitCode;
   }
@@ -156,7 +158,7 @@ export class Platform {
         doubleLocks,
         ended,
         requests: this.#visits.length,
-        errors: this.#errors,
+        errors: this.#errors.map((error) => ({ ...error, isUnknownAfterRestore: this.#isUnknownAfterRestore(error) })),
         longestMs: this.#longestMs,
         keys,
         lost,
@@ -171,6 +173,19 @@ export class Platform {
     rmSync(this.#directory, { recursive: true, force: true, maxRetries: 5 });
   }
 
+  /**
+   * Whether a request got `UNKNOWN` because an instance was killed while it ran, and the cluster was then restored from the backup.
+   * A node needs a moment to notice the kill. Later requests must wait, and then succeed.
+   */
+  #isUnknownAfterRestore({ message, startMs, endMs }) {
+    const isDuring = (atMs) => startMs - 1_000 <= atMs && atMs <= endMs;
+    return (
+      message.startsWith('UNKNOWN') &&
+      this.#instances.some(({ killedAtMs }) => isDuring(killedAtMs)) &&
+      this.log.some((line) => line.includes('failing over') && isDuring(Date.parse(line.split(' ')[0])))
+    );
+  }
+
   #visit() {
     const n = this.#visits.length;
     const target = this.#targets[n % this.#targets.length];
@@ -182,7 +197,7 @@ export class Platform {
     };
     const visit = target
       .get(`visit/${n}`)
-      .then(succeed, (error) => target.isKilled || this.#errors.push(error.message))
+      .then(succeed, ({ message }) => target.isKilled || this.#errors.push({ message, startMs, endMs: Date.now() }))
       .finally(() => target.pending.delete(visit));
     target.pending.add(visit);
     this.#visits.push(visit);
