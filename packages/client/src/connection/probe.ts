@@ -20,8 +20,8 @@ const hello = Buffer.concat([
 export function speaksTls(target: Target, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
   return probe(timeoutMs, signal, (settle) => {
     const socket = tlsConnect({ ...target, rejectUnauthorized: false }, () => settle(true));
-    // A TLS alert is a response too.
-    socket.on('error', (error: NodeJS.ErrnoException) => settle(/^ERR_SSL_\w*ALERT/.test(error.code ?? '')));
+    // A TLS alert is a response too. Its code can contain a slash, as in `ERR_SSL_SSL/TLS_ALERT_HANDSHAKE_FAILURE`.
+    socket.on('error', (error: NodeJS.ErrnoException) => settle(/^ERR_SSL_.*ALERT/.test(error.code ?? '')));
     return socket;
   });
 }
