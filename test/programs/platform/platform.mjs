@@ -174,14 +174,15 @@ export class Platform {
   }
 
   /**
-   * Whether a request got `UNKNOWN` because an instance was killed while it ran, and the cluster was then restored from the backup.
-   * A node needs a moment to notice the kill. Later requests must wait, and then succeed.
+   * Whether a request got `UNKNOWN` because a second instance in a row was killed while it ran, and the cluster was then restored
+   * from the backup. A node needs a moment to notice the kill. Later requests must wait, and then succeed.
    */
   #isUnknownAfterRestore({ message, startMs, endMs }) {
     const isDuring = (atMs) => startMs - 1_000 <= atMs && atMs <= endMs;
+    const kills = this.#instances.flatMap(({ killedAtMs }) => killedAtMs ?? []).sort((a, b) => a - b);
     return (
       message.startsWith('UNKNOWN') &&
-      this.#instances.some(({ killedAtMs }) => isDuring(killedAtMs)) &&
+      kills.some((atMs, at) => at > 0 && atMs - kills[at - 1] < 10_000 && isDuring(atMs)) &&
       this.log.some((line) => line.includes('failing over') && isDuring(Date.parse(line.split(' ')[0])))
     );
   }
@@ -195,9 +196,14 @@ export class Platform {
       this.#acknowledged.push(n);
       this.#longestMs = Math.max(this.#longestMs, Date.now() - startMs);
     };
+    const fail = ({ message }) => {
+      if (target.isKilled) return;
+      this.#errors.push({ message, startMs, endMs: Date.now() });
+      this.#longestMs = Math.max(this.#longestMs, Date.now() - startMs);
+    };
     const visit = target
       .get(`visit/${n}`)
-      .then(succeed, ({ message }) => target.isKilled || this.#errors.push({ message, startMs, endMs: Date.now() }))
+      .then(succeed, fail)
       .finally(() => target.pending.delete(visit));
     target.pending.add(visit);
     this.#visits.push(visit);
