@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import { eventually, freePort } from '@dcache/testing';
 
 /** The Redis server that every benchmark starts. */
-export const redisProgram = process.env.NEW_REDIS_SERVER ?? 'redis-server';
+export const redisProgram = process.env.NEW_REDIS_SERVER || 'redis-server';
 
 /** Starts a server without snapshots, which ends with `bench`. The result has the fields of a node. */
 export async function startRedis(bench, flags = []) {
