@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 process.chdir(fileURLToPath(new URL('../..', import.meta.url)));
 
 const command =
-  /^(dcache\S*|npm|npx|node|deno|yarn|pnpm|docker|kubectl|helm|systemctl|sudo|exec|openssl|git|pm2|next|fly|serf|redis-cli|appendfsync|await|import|for|\w+=\S+) /;
+  /^(dcache\S*|npm|npx|node|deno|yarn|pnpm|micromamba|docker|kubectl|helm|systemctl|sudo|exec|openssl|git|pm2|next|fly|serf|redis-cli|appendfsync|await|import|for|\w+=\S+) /;
 /** Messages and syntax of other programs, span names and bytes. */
 const others = [
   'bcache fill',
