@@ -4,11 +4,4 @@
 //   appliesTo   selects scenarios by the dimensions in scenarios.mjs
 //   allows      gets the values of the base and the candidate, and limits the size of the trade-off
 //   reason      what users get in return
-export const tradeOffs = [
-  {
-    measure: 'nodeMemory',
-    appliesTo: ({ api, values }) => values !== 'small' && api !== 'embedded' && api !== 'bcache',
-    allows: (before, after) => after <= before + 40,
-    reason: 'a server that transfers large values collects garbage less often, which saves CPU time',
-  },
-];
+export const tradeOffs = [];
