@@ -291,3 +291,18 @@ test('a node needs only one snapshot, although more than trailingBytes are writt
   await until('the learner has everything', () => cluster.map(2).values.has('last'));
   assert.equal(node.stats().snapshotsInstalled, 1);
 });
+
+for (const hasExited of [true, false])
+  test(`an in-memory leader keeps ${hasExited ? 'no log for a crashed' : 'the log for a paused'} member`, async () => {
+    const mib = 1_048_576;
+    await using cluster = new TestCluster({ trailingBytes: 64 * mib });
+    const transport = { ...cluster.network.transport(1), hasExited: (id: number) => hasExited && id === 3 };
+    const leader = await cluster.start(1, { transport, bootstrap: { context: utf8('n1') } });
+    Object.assign(cluster.map(1), { sizeBytes: mib });
+    await until('the founder leads', () => leader.status().role === 'leader');
+    for (const id of [2, 3]) await cluster.addVoter(leader, id);
+    await isolate(cluster, leader, 3);
+    for (let at = 0; at < 48; at++) await leader.propose(utf8(`page=${'x'.repeat(mib / 4)}`));
+    const logMib = leader.stats().logBytes / mib;
+    assert.ok(hasExited ? logMib < 6 : logMib >= 12, `the log has ${logMib} MiB`);
+  });

@@ -9,7 +9,7 @@ test('a lagging follower keeps its entries while it is silent, until it needs a 
   const leader = network.elect(1);
   const follower = () => leader.status().peers.find(({ id }) => id === 3)!;
   const floor = (trailingFrom: number, firstIndex = 1) =>
-    compactionFloor(leader.status(), undefined, trailingFrom, firstIndex);
+    compactionFloor(leader.status(), undefined, trailingFrom, firstIndex, () => false);
   const { matchIndex } = follower();
   network.isolate(3);
   for (let at = 0; at < 5; at++) leader.propose(utf8('x'));

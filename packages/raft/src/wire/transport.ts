@@ -26,6 +26,11 @@ export interface Transport {
   sendSnapshotPiece(to: NodeId, piece: SnapshotPiece): boolean;
   /** Queues the frame, or returns false if the queue is full. */
   sendSnapshotAck(to: NodeId, ack: SnapshotAck): boolean;
+  /**
+   * Whether the process of node `id` appears to have exited, because it closed its connections or refuses new ones. A
+   * node that is merely silent may be paused. A leader keeps no extra in-memory log for a node that has exited.
+   */
+  hasExited?(id: NodeId): boolean;
   /** Closes all connections. Delivers no messages afterwards. */
   stop(): Promise<void>;
 }

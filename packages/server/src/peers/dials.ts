@@ -56,6 +56,8 @@ interface DialState {
   directNotBeforeMs: number;
   /** The error message of the last attempt, or an empty string if it succeeded. */
   lastFailure: string;
+  /** Whether the last attempt found that nothing listens at the address. */
+  isRefused: boolean;
 }
 
 /** Dials peers with exponential backoff, and at most one attempt per peer at a time. */
@@ -75,6 +77,11 @@ export class Dials {
     let count = 0;
     for (const { isPending } of this.#dials.values()) if (isPending) count++;
     return count;
+  }
+
+  /** Whether the peer's host refused the last connection attempt. */
+  isRefused(id: NodeId): boolean {
+    return this.#dials.get(id)?.isRefused ?? false;
   }
 
   /**
@@ -131,6 +138,7 @@ export class Dials {
       notBeforeMs: 0,
       directNotBeforeMs: 0,
       lastFailure: '',
+      isRefused: false,
     };
     const dial = this.#dials.get(id) ?? initialState;
     this.#dials.set(id, dial);
@@ -147,6 +155,7 @@ export class Dials {
         dial.isPending = false;
         dial.retryMs = firstRetryMs;
         dial.lastFailure = '';
+        dial.isRefused = false;
         if (this.#stopping.signal.aborted) connection.socket.destroy();
         else onOpen(id, connection);
       },
@@ -159,6 +168,7 @@ export class Dials {
         const fields = { peer: id, address: formatAddress(address.host, address.port) };
         if (dial.lastFailure !== error.message) logger.warn({ ...fields, fault: error.message }, 'cannot reach a peer');
         dial.lastFailure = error.message;
+        dial.isRefused = (error as NodeJS.ErrnoException).code === 'ECONNREFUSED';
         logger.debug({ ...fields, err: error }, 'failed to connect to a peer');
         if (error instanceof PeerRefusal) onRefusal(id, error, address);
       },

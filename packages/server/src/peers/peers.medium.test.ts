@@ -570,3 +570,30 @@ test('an accepted peer is identified by its hello, and data right after it is pr
   await until('it was accepted', () => accepted.length === 1);
   assert.equal(await accepted[0], '9 n9 first frame');
 });
+
+test('a peer has exited if it closes its connection, until it connects again', async () => {
+  const [a, b, hosts] = await pair();
+  await a.ensureConnected(b);
+  assert.equal(a.peers.hasExited(2), false);
+  await b.stop();
+  await until('the peer has exited', () => a.peers.hasExited(2));
+  await a.ensureConnected(await new Host(2, hosts).start());
+  assert.equal(a.peers.hasExited(2), false);
+});
+
+test('a peer that is disconnected for its silence has not exited, until it refuses a connection', async () => {
+  const clock = new HandClock();
+  const hosts = new Map<number, Host>();
+  const a = await new Host(1, hosts, { clock }).start();
+  // This clock stands still, so the peer sends no pings.
+  const b = await new Host(2, hosts, { clock: new HandClock() }).start();
+  await a.ensureConnected(b);
+  for (let second = 0; second < 6; second++) clock.pass(1_000);
+  await until('the connection is closed', () => a.events.includes('down 2'));
+  assert.equal(a.peers.hasExited(2), false);
+  await b.stop();
+  await until('the peer has exited', () => {
+    a.beat(2);
+    return a.peers.hasExited(2);
+  });
+});

@@ -99,6 +99,8 @@ export class Peers implements Transport, FrameSender {
   readonly #links = new Map<NodeId, Link[]>();
   /** Each peer's information from its latest handshake, most recent last. */
   readonly #lastHandshakes = new Map<NodeId, PeerInfo>();
+  /** The handshakes of the peers that have closed their last connection themselves. */
+  readonly #closedByPeer = new WeakSet<PeerInfo>();
   readonly #dials: Dials;
   /** Extra connections on which a leader announces that it is busy, so that its followers start no election. */
   readonly #busyLinks: BusyLinks;
@@ -157,6 +159,12 @@ export class Peers implements Transport, FrameSender {
   /** The `featureLevel` of a peer at its last connection; undefined if it has not connected. */
   featureOf(id: NodeId): number | undefined {
     return this.#lastHandshakes.get(id)?.feature;
+  }
+
+  hasExited(id: NodeId): boolean {
+    if (this.#links.has(id)) return false;
+    const handshake = this.#lastHandshakes.get(id);
+    return (handshake !== undefined && this.#closedByPeer.has(handshake)) || this.#dials.isRefused(id);
   }
 
   start(handler: TransportHandler): void {
@@ -333,6 +341,9 @@ export class Peers implements Transport, FrameSender {
     if (links.length === 0) {
       this.#links.delete(id);
       this.#busyLinks.close(id);
+      const handshake = this.#lastHandshakes.get(id);
+      // A `RaftError` means that this node closed the connection, for example because a paused peer was silent.
+      if (handshake && !(error instanceof RaftError)) this.#closedByPeer.add(handshake);
     }
     // Report undecodable frames. The guard has already logged errors from handlers.
     if (error instanceof RaftError && error.code === 'corrupt') this.#guard.report('peer frame', error);
