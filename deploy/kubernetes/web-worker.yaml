@@ -3,8 +3,8 @@
 #
 #   kubectl create secret generic web --from-literal=secret="$(openssl rand -hex 24)" --from-literal=other=
 #
-# Workers use `secret`, so it must hold one value. To rotate it, restart all pods after each of these steps: put the new
-# value into `other`; swap the two values; empty `other`.
+# Workers use `secret`, so it must hold one value. To rotate it, do a rolling restart after each of these steps: put the
+# new value into `other`; swap the two values; empty `other`.
 apiVersion: v1
 kind: Service
 metadata: { name: web-peers }

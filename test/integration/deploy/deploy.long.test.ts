@@ -335,3 +335,11 @@ test('all command lines in the documentation have valid flags', () => {
     assert.ok(path !== 'docs/runbooks/upgrade.md' || lines.length + inline.length > 3, 'the commands are found');
   }
 });
+
+test('the runbooks that run on Kubernetes keep no snapshot inside a pod', () => {
+  for (const name of ['upgrade', 'lost-quorum']) {
+    const commands = read(`docs/runbooks/${name}.md`).match(/snapshot-(save|restore) [^`\n]*/g) ?? [];
+    assert.ok(commands.length > 1, name);
+    for (const command of commands) assert.match(command, / - [<>] /, name);
+  }
+});
