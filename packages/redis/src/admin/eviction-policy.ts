@@ -4,7 +4,8 @@ import { canBeFull, type EvictionPolicy } from '@dcache/store';
 import type { RespServer } from '../command/command.js';
 
 /** Returns the closest Redis eviction policy. Applications that must not lose keys check it. */
-export function redisPolicyName({ data, metrics }: Pick<RespServer, 'data' | 'metrics'>): string {
+export function redisPolicyName({ data, metrics, engine }: Pick<RespServer, 'data' | 'metrics' | 'engine'>): string {
+  if (engine) return engine.evictionPolicy;
   if (data.eviction === 'none') return 'noeviction';
   return `${data.eviction === 'volatile' ? 'volatile' : 'allkeys'}-${metrics.frequencies.isOn ? 'lfu' : 'lru'}`;
 }

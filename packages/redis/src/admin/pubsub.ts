@@ -1,5 +1,5 @@
 import { atOnce, ByteReader, ByteWriter, equalBytes, finish, type Steps, TextSet } from '@dcache/base';
-import { RespPush, RespReplies, type RespReply } from '@dcache/protocol/commands';
+import { noReply, RespPush, RespReplies, type RespReply } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
 import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
@@ -8,6 +8,7 @@ import { switchChannel } from '../shared/master-watch.js';
 import type { Message } from '../shared/message-batch.js';
 import { checkChannel, type SubscriptionKind, subscriptionKinds } from '../shared/subscriptions.js';
 import { keywordOf, textOf } from '../syntax/arguments.js';
+import { isUnavailable } from '../syntax/errors.js';
 import { checkPattern, limitedMatcher } from '../syntax/glob.js';
 import { subcommandUsageError } from '../syntax/subcommands.js';
 
@@ -82,7 +83,10 @@ function* subscribe(
     (error: Error) => {
       // A client that receives an error must keep the subscriptions that it had before.
       for (const name of newNames) subscriptions.delete(kind, nameOf(name), client);
-      throw error;
+      if (!isUnavailable(error)) throw error;
+      // Client libraries subscribe again after a disconnect, but not after an error.
+      client.end();
+      return noReply;
     },
   );
 }

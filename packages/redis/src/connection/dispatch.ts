@@ -4,7 +4,7 @@ import { markForLeader, publishesThroughLeader } from '../execution/publishing.j
 import { prepareStep, Step, type StepOwner } from '../execution/step.js';
 import { mustWaitForLeader, pipelineFailedError } from '../execution/unavailable.js';
 import { sizeOfMessage } from '../shared/message-batch.js';
-import { withStoredKeys } from '../syntax/key-places.js';
+import { firstKey, withStoredKeys } from '../syntax/key-places.js';
 import { notifyMonitors } from '../types/databases.js';
 import { admitCommand, isPublish } from './admission.js';
 import { runOnEngine } from './engine-replies.js';
@@ -85,8 +85,8 @@ export function dispatch(
     if (definition.kind === 'session') return runOnEngine(client, client.openReplyMemory(), isRead, send);
     const step = new Step(owner, definition, storedArgs, database);
     step.run = () => runOnEngine(client, step.openReplyMemory(), isRead, send);
-    // Pipelining preserves command order on a single engine connection, but not across shards.
-    if (!definition.canBlock && !engine.isCluster) step.kind = 'engine';
+    // A sharded engine orders commands by their keys, so a command without keys must run alone.
+    if (!definition.canBlock && (!engine.isCluster || firstKey(definition, storedArgs))) step.kind = 'engine';
     return step;
   }
   if (definition.kind === 'session')

@@ -38,5 +38,7 @@ export function mustWaitForLeader(server: RespServer): boolean {
  */
 export function failsPipeline(step: Step): boolean {
   const { error, owner } = step;
+  // A lost shard of an engine fails only the commands for its own keys.
+  if (step.kind === 'engine' && owner.client.server.engine!.isCluster) return false;
   return error !== undefined && isUnavailable(error) && (mayWrite(step) || mustWaitForLeader(owner.client.server));
 }

@@ -1,7 +1,7 @@
 import type { Logger } from '@dcache/base';
 import type { Metrics } from '../node/metrics.js';
 import { switchChannel } from './master-watch.js';
-import type { Subscriber, Subscriptions } from './subscriptions.js';
+import type { Subscriber, SubscriptionKind, Subscriptions } from './subscriptions.js';
 
 /** What a node can miss: published messages, or the changes that trigger keyspace notifications. */
 export type Missed = 'messages' | 'notifications';
@@ -28,6 +28,19 @@ export function disconnectAfterGap({ clients, subscriptions, metrics, logger }: 
     { subscribers: affectedClients.length },
     `disconnected subscribers that may have missed ${missed}, because this node was too far behind or other nodes have failed; they must subscribe again`,
   );
+}
+
+/** Disconnects the subscribers of one channel or pattern, after its subscription in an engine was interrupted. */
+export function disconnectSubscribers(
+  { subscriptions, metrics }: GapContext,
+  kind: SubscriptionKind,
+  name: string,
+): void {
+  for (const client of subscriptions.subscribersOf(kind, name)) {
+    subscriptions.deleteAll(client);
+    client.end();
+    metrics.disconnectedSubscribers.gap++;
+  }
 }
 
 /** Whether the messages for this channel or pattern are generated locally on each node. */

@@ -226,6 +226,10 @@ export class Subscriptions {
     return this.#clients.channel.size + this.#clients.pattern.size === 0;
   }
 
+  subscribersOf(kind: SubscriptionKind, name: string): readonly Subscriber[] {
+    return [...(this.#clients[kind].get(name) ?? [])];
+  }
+
   count(kind: SubscriptionKind, name: string): number {
     return this.#clients[kind].get(name)?.size ?? 0;
   }

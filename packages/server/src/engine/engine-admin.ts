@@ -52,7 +52,7 @@ export class EngineAdmin implements AdminHandler {
     const { id, maxBytes } = settings;
     this.#beginSnapshotOperation();
     try {
-      const store = await new EngineBackup(link, () => clock.wallMs(), logger, maxBytes).run();
+      const store = await new EngineBackup(link, clock, logger, maxBytes).run();
       const entries = keyCountOf(store);
       const { liveBytes } = store.stats();
       const stampMs = store.nowMs;

@@ -1,4 +1,4 @@
-import { CollectionType, type Item, type Logger } from '@dcache/base';
+import { type Clock, CollectionType, type Item, type Logger, pause } from '@dcache/base';
 import {
   DcacheError,
   type Dumped,
@@ -12,15 +12,19 @@ import {
 } from '@dcache/protocol/commands';
 import { type FunctionFlag, FunctionLibraries, loadDumpedStream, Stream } from '@dcache/redis';
 import { hasExpired, Store } from '@dcache/store';
-import type { EngineLink } from './engine-link.js';
+import type { EngineLink, EnginePrimary } from './engine-link.js';
 import { bulkLane, describeKey, listUsedDatabases, type UsedDatabase } from './keyspace.js';
 import { parseStoredType } from './media-type.js';
 import { companionKey, isCompanionKey, revisionOf } from './names.js';
+import { fetchPlacement } from './placement.js';
 import { EngineError, type EngineReply } from './wire/reply.js';
 import { fieldsOf, textOf } from './wire/topology.js';
 
 /** Number of keys to read per page. */
 const keysPerPage = 250;
+/** How often to scan the engine, and how long to wait in between, if its keys keep moving. */
+const maxScans = 10;
+const scanPauseMs = 500;
 const { maxKeyBytes } = defaultLimits;
 
 type DumpedCollection = Exclude<Dumped, { readonly value: Uint8Array }>;
@@ -32,15 +36,15 @@ type DumpedCollection = Exclude<Dumped, { readonly value: Uint8Array }>;
  */
 export class EngineBackup {
   readonly #link: EngineLink;
-  readonly #nowMs: () => number;
+  readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #store: Store;
   readonly #maxBytes: number;
   #revision = 0;
 
-  constructor(link: EngineLink, nowMs: () => number, logger: Logger, maxBytes: number) {
+  constructor(link: EngineLink, clock: Clock, logger: Logger, maxBytes: number) {
     this.#link = link;
-    this.#nowMs = nowMs;
+    this.#clock = clock;
     this.#logger = logger;
     this.#maxBytes = maxBytes;
     this.#store = new Store({ maxBytes, eviction: 'none' });
@@ -48,7 +52,25 @@ export class EngineBackup {
 
   /** Copies the engine's data, and returns the filled store. Rejects with a `DcacheError`. */
   async run(): Promise<Store> {
-    const databases = await listUsedDatabases(this.#link);
+    this.#store.advance(this.#clock.wallMs());
+    await this.#copyLibraries();
+    // A scan misses keys that move to a server that it has already passed, so repeat it until nothing has moved.
+    for (let scan = 0; scan < maxScans; scan++) {
+      const { primaries, signature } = await fetchPlacement(this.#link);
+      if (signature !== undefined) {
+        await this.#copyKeys(primaries);
+        if (signature === (await fetchPlacement(this.#link)).signature) return this.#store;
+      }
+      await pause(this.#clock, scanPauseMs);
+    }
+    throw new DcacheError(
+      'busy',
+      'the engine is moving keys between shards, so the snapshot could miss some; try again when no slot is migrating',
+    );
+  }
+
+  async #copyKeys(primaries: readonly EnginePrimary[]): Promise<void> {
+    const databases = await listUsedDatabases(primaries);
     const unsupportedDatabase = databases.find(({ database }) => database >= databaseCount);
     if (unsupportedDatabase)
       throw new DcacheError(
@@ -56,10 +78,7 @@ export class EngineBackup {
         `the engine has keys in database ${unsupportedDatabase.database}, but snapshots support only databases 0 to ` +
           `${databaseCount - 1}; move the keys, or use the engine's backup tools`,
       );
-    this.#store.advance(this.#nowMs());
-    await this.#copyLibraries();
     for (const database of databases) await this.#copyDatabase(database);
-    return this.#store;
   }
 
   async #copyDatabase({ primary, database }: UsedDatabase): Promise<void> {
@@ -104,7 +123,7 @@ export class EngineBackup {
     }
     if (!dump) throw unsupportedKey('checksum mismatch');
     // PTTL is negative for a key that never expires. The store uses 0 for such a key.
-    const expiresAtMs = ttlMs < 0 ? 0 : this.#nowMs() + Math.max(1, Number(ttlMs));
+    const expiresAtMs = ttlMs < 0 ? 0 : this.#clock.wallMs() + Math.max(1, Number(ttlMs));
     if (prefixedKey.length > maxKeyBytes) throw unsupportedKey('the key is too long');
     this.#add(prefixedKey, dump, Math.min(expiresAtMs, Number.MAX_SAFE_INTEGER), type as Uint8Array | null);
   }

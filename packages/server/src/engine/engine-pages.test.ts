@@ -22,7 +22,11 @@ function node(name: string, places: readonly (readonly string[])[]): EnginePrima
 test('no page is larger than requested, and all pages together contain each key once', async () => {
   const places = [['a', 'b', 'c', 'd', 'e'], [], ['f'], ['g', 'h', 'i'], ['j', 'k', 'l', 'm']];
   const nodes = [node('one:1', places), node('two:1', [['n'], ['o', 'p', 'q']])];
-  const link = { primaries: () => nodes, runScript: async () => [Buffer.from('00'), -1] };
+  const link = {
+    primaries: () => nodes,
+    currentPrimaries: async () => nodes,
+    runScript: async () => [Buffer.from('00'), -1],
+  };
   const pages = new EnginePages(link as unknown as EngineLink, () => 0);
   for (let limit = 1; limit < 20; limit++) {
     const seen: string[] = [];

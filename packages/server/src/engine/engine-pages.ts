@@ -25,7 +25,7 @@ export class EnginePages implements KeyScan {
 
   /** Returns up to `limit` keys. Pass an empty cursor to start. The last page returns an empty cursor. */
   async page(prefix: Uint8Array, cursor: string, limit: number): Promise<KeyPage> {
-    const nodes = this.#link.primaries();
+    const nodes = cursor === '' ? await this.#link.currentPrimaries() : this.#link.primaries();
     let { engineCursor, node, returned } = parseCursor(cursor, nodes);
     const pageKeys: Uint8Array[] = [];
     let scanCount = Math.min(maxScanCount, limit);
@@ -60,16 +60,17 @@ export class EnginePages implements KeyScan {
     return { keys: await this.#fetchMetadata(pageKeys), cursor: formatCursor(engineCursor, node, returned) };
   }
 
-  /** Fetches each key's revision and expiry time. Omits keys that are missing or are not strings. */
+  /** Fetches each key's revision and expiry time. Omits keys that are missing. */
   async #fetchMetadata(keys: readonly Uint8Array[]): Promise<readonly FoundKey[]> {
     const replies = await Promise.all(
       keys.map((key) => this.#link.runScript(metadataScript, /* isRead */ true, [key], [])),
     );
     return replies.flatMap((reply, at) => {
       if (reply === null) return [];
-      const [digest, ttlMs] = reply as unknown as readonly [Uint8Array, number];
+      const [digest, ttlMs, type, items] = reply as unknown as readonly [Uint8Array, number, Uint8Array?, number?];
       const revision = revisionFromDigest(Buffer.from(digest).toString());
-      return [{ key: keys[at]!, revision, expiresAtMs: ttlMs < 0 ? 0 : this.#nowMs() + ttlMs }];
+      const found = { key: keys[at]!, revision, expiresAtMs: ttlMs < 0 ? 0 : this.#nowMs() + ttlMs };
+      return [type ? { ...found, collection: { type: Buffer.from(type).toString(), items: items! } } : found];
     });
   }
 }

@@ -17,6 +17,10 @@ test('KEYS and SCAN hide internal keys in a transaction, and other replies are u
     const command = { name: words[0], kind: 'read' };
     return { command, args: words.map((word) => utf8(word)), database: 0 } as unknown as QueuedCommand;
   });
-  const replies = await new EngineResp(link as unknown as EngineLink, defaultLimits).transact(queue, [], 2);
+  const replies = await new EngineResp(link as unknown as EngineLink, defaultLimits, { evictionPolicy: '' }).transact(
+    queue,
+    [],
+    2,
+  );
   assert.deepEqual(replies, [[key], [cursor, [key]], allKeys]);
 });

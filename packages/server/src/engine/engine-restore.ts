@@ -53,7 +53,9 @@ export class EngineRestore {
    */
   async run(replace: boolean): Promise<RestoreResult & { readonly replaced: number }> {
     const { link, clock, maxValueBytes, write } = this.#context;
-    const databases = (await listUsedDatabases(link)).filter(({ database }) => database < databaseCount);
+    const databases = (await listUsedDatabases(await link.currentPrimaries())).filter(
+      ({ database }) => database < databaseCount,
+    );
     const replaced = databases.reduce((sum, { keys }) => sum + keys, 0);
     if (replaced > 0 && !replace)
       throw new DcacheError(
@@ -113,7 +115,7 @@ export class EngineRestore {
     this.#snapshot.delete(librariesKey);
     if (libraries.all.length === 0) return;
     const payload = dumpLibraries(libraries);
-    for (const { write } of this.#context.link.primaries())
+    for (const { write } of await this.#context.link.currentPrimaries())
       await write(['FUNCTION', 'RESTORE', payload, replace ? 'FLUSH' : 'REPLACE']).catch((error: Error) => {
         throw withVersionAdvice("the snapshot's functions", error);
       });

@@ -3,7 +3,6 @@ import type { DcacheError } from '@dcache/protocol';
 import type { StoreStats } from '@dcache/store';
 import type { EngineLink } from './engine-link.js';
 import { EngineError } from './wire/reply.js';
-import { textFieldOf } from './wire/topology.js';
 
 /** The key counts of one database. `timedHashes` counts the hashes that have expiring fields. */
 type DatabaseCount = Pick<StoreStats, 'entries' | 'expiringEntries'> & { readonly timedHashes: number };
@@ -25,6 +24,8 @@ export class EngineStats {
   #databases: ReadonlyMap<number, DatabaseCount> = new Map();
   #isRefreshing = false;
   #isUnreachable = false;
+  /** The engine's `maxmemory-policy`. If the shards differ, it is one that evicts keys. */
+  evictionPolicy = 'unknown';
   /** The totals of all primaries, as of the last successful poll. */
   stats: StoreStats = {
     entries: 0,
@@ -57,14 +58,11 @@ export class EngineStats {
     this.#isRefreshing = true;
     try {
       const primaries = this.#link.primaries();
-      // Check the role, because a standalone engine keeps serving reads on open connections after it becomes a replica.
-      // HELLO needs no permissions.
-      const helloReplies = await Promise.all(primaries.map(({ read }) => read(['HELLO', '2'])));
-      if (helloReplies.some((fields) => /^(replica|slave)$/.test(textFieldOf(fields, 'role'))))
-        void this.#link.client.discover();
       const infoReplies = await Promise.all(primaries.map(({ read }) => read(['INFO'])));
       const sum = (name: string): number =>
         infoReplies.reduce<number>((total, text) => total + Number(infoFieldOf(String(text), name) ?? 0), 0);
+      const policies = infoReplies.flatMap((text) => infoFieldOf(String(text), 'maxmemory_policy') ?? []);
+      this.evictionPolicy = policies.find((name) => name !== 'noeviction') ?? policies[0] ?? this.evictionPolicy;
       const databases = countByDatabase(infoReplies.map(String));
       this.#databases = databases;
       const counts = [...databases.values()];

@@ -15,7 +15,7 @@ test('an error of the engine keeps its meaning, and only a request that was cert
     [new EngineError(`${inOldScript}OOM command not allowed.`), false, false, 'full'],
     [new EngineError('MISCONF Redis is configured to save RDB snapshots'), false, false, 'disk-full'],
     [new EngineError('BUSY Redis is busy running a script.'), true, false, 'busy'],
-    [new EngineError('WRONGTYPE Operation against a key'), true, false, 'bad-argument'],
+    [new EngineError('WRONGTYPE Operation against a key'), true, false, 'wrong-type'],
     [new EngineError("CROSSSLOT Keys in request don't hash to the same slot"), false, false, 'unsupported'],
     [new EngineLostError('closed', true), true, true, 'no-leader'],
     [new EngineLostError('closed', true), false, false, 'unknown-outcome'],
@@ -33,6 +33,6 @@ test('an error does not contain the place in a script', () => {
   for (const place of [`${'0a'.repeat(20)}, on @user_script:2.`, 'on @user_script:2.'])
     assert.equal(
       classifyError(new EngineError(`WRONGTYPE Operation against a key script: ${place}`), true).error.message,
-      'the engine rejected the request: WRONGTYPE Operation against a key',
+      'Operation against a key',
     );
 });

@@ -11,7 +11,7 @@ export interface Fault {
 }
 
 /** Transient errors from an engine that is starting, failing over, moving keys or missing its replicas. */
-const transientPattern = /^(LOADING|CLUSTERDOWN|MASTERDOWN|READONLY|TRYAGAIN|NOREPLICAS|MOVED|ASK)\b/;
+const transientPattern = /^(LOADING|CLUSTERDOWN|MASTERDOWN|READONLY|TRYAGAIN|NOREPLICAS|MOVED|ASK|UNBLOCKED force)\b/;
 
 /** Classifies an error reply from the engine, or a connection failure. */
 export function classifyError(thrown: unknown, isRead: boolean): Fault {
@@ -48,10 +48,16 @@ export function classifyError(thrown: unknown, isRead: boolean): Fault {
         'cannot write these keys atomically, because they are on several shards of the engine; give them a common {hash tag}, or write them separately',
       );
     case 'WRONGTYPE':
-      return permanent('bad-argument', `the engine rejected the request: ${message}`);
+      return permanent('wrong-type', message.slice('WRONGTYPE '.length));
     default:
       return permanent('internal', `the engine rejected the request: ${message}`);
   }
+}
+
+/** Whether a classified error was caused by the engine's error reply with this code. */
+export function hasEngineCode(error: unknown, code: string): boolean {
+  const { cause } = error as Error;
+  return cause instanceof EngineError && cause.message.startsWith(code);
 }
 
 /** Extracts the failed command's error from a script error, dropping the script location. */

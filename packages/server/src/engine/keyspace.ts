@@ -1,4 +1,4 @@
-import type { EngineLink, EnginePrimary } from './engine-link.js';
+import type { EnginePrimary } from './engine-link.js';
 import type { LaneKind } from './wire/connection.js';
 import { textOf } from './wire/topology.js';
 
@@ -11,8 +11,8 @@ export interface UsedDatabase {
 }
 
 /** Asks every primary which of its databases contain keys. */
-export async function listUsedDatabases(link: EngineLink): Promise<readonly UsedDatabase[]> {
-  const perPrimary = link.primaries().map(async (primary) => {
+export async function listUsedDatabases(primaries: readonly EnginePrimary[]): Promise<readonly UsedDatabase[]> {
+  const perPrimary = primaries.map(async (primary) => {
     const lines = textOf(await primary.read(['INFO', 'keyspace'])).matchAll(/^db(\d+):keys=([1-9]\d*)/gm);
     return [...lines].map(([, database, keys]) => ({ primary, database: Number(database), keys: Number(keys) }));
   });

@@ -1,5 +1,8 @@
+import { utf8 } from '@dcache/base';
 import { type Found, hasTypePrefix, splitTyped } from '@dcache/protocol/commands';
-import { revisionOf } from './names.js';
+import type { Arguments } from '@dcache/redis';
+import { keywordOf } from '@dcache/redis';
+import { companionKey, revisionOf } from './names.js';
 
 /**
  * Parses a media type stored as `<revision> <flags> <content type>`. It is ignored unless its revision matches, because
@@ -23,4 +26,24 @@ export function splitMediaType(
   const { contentType, value } = hasTypePrefix(flags) ? splitTyped(stored) : { contentType: '', value: stored };
   if (flags === 0) return { value, type: new Uint8Array() };
   return { value, type: Buffer.from(`${revisionOf(value)} ${flags} ${contentType}`, 'latin1') };
+}
+
+/** Runs the command in ARGV on KEYS[1] and KEYS[2]. If it succeeds, does the same with their type keys. */
+const transferScript = utf8(`
+local reply = redis.pcall(ARGV[1], KEYS[1], KEYS[2], unpack(ARGV, 2))
+if reply == 0 or (type(reply) == 'table' and reply.err) or KEYS[1] == KEYS[2] then return reply end
+if redis.call('EXISTS', KEYS[3]) == 0 then redis.call('DEL', KEYS[4])
+elseif string.upper(ARGV[1]) == 'COPY' then redis.call('COPY', KEYS[3], KEYS[4], 'REPLACE')
+else redis.call('RENAME', KEYS[3], KEYS[4]) end
+return reply
+`);
+
+/** Makes RENAME, RENAMENX and COPY transfer the media type too. Only values in database 0 have one. */
+export function withTypeTransfer(name: string, args: Arguments, database: number): Arguments {
+  if (database !== 0 || (name !== 'rename' && name !== 'renamenx' && name !== 'copy')) return args;
+  const options = args.slice(3);
+  if (options.some((option) => keywordOf(option) !== 'REPLACE') || options.length > 1) return args;
+  const keys = args.slice(1, 3);
+  const typeKeys = keys.map((key) => companionKey('type', key));
+  return [utf8('EVAL'), transferScript, utf8('4'), ...keys, ...typeKeys, args[0]!, ...options];
 }

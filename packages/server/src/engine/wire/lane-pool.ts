@@ -27,9 +27,4 @@ export class LanePool {
       throw error;
     }
   }
-
-  /** Closes the idle connections. Connections that are in use stay open. */
-  close(): void {
-    for (const lane of this.#idle) lane.close();
-  }
 }

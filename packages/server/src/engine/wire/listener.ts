@@ -1,7 +1,8 @@
-import { type Clock, pause } from '@dcache/base';
+import { pause } from '@dcache/base';
 import type { InputGuard } from '../../security/input-guard.js';
-import type { EngineClient } from './client.js';
-import { EngineConnection } from './connection.js';
+import { classifyError } from '../faults.js';
+import { type ConnectionOptions, EngineConnection } from './connection.js';
+import type { EngineDiscovery } from './discovery.js';
 import type { EngineNode } from './node.js';
 import { EngineError, type EngineReply } from './reply.js';
 import { textOf } from './topology.js';
@@ -14,18 +15,20 @@ interface Subscription {
   /** The channel or pattern, encoded as Latin-1. */
   readonly name: string;
   readonly onMessage: OnMessage;
+  /** Called when a confirmed subscription is interrupted, so that messages may be missed. */
+  readonly onGap: (() => void) | undefined;
+  isConfirmed: boolean;
 }
 
 /** A pub/sub connection to one engine server. */
 interface Subscriber {
+  readonly node: EngineNode;
   readonly connection: EngineConnection;
   /** The subscriptions sent on this connection, each with a promise that resolves when it is confirmed. */
   readonly requested: Map<string, Promise<void>>;
 }
 
 const retryDelayMs = 50;
-/** Maximum number of attempts for a new subscription that the engine keeps redirecting with MOVED. */
-const maxSubscribeAttempts = 20;
 /** Maps each pub/sub message type to the command that subscribes to it. */
 const commandByMessageType: Readonly<Record<string, SubscribeCommand>> = {
   message: 'subscribe',
@@ -38,8 +41,8 @@ const commandByMessageType: Readonly<Record<string, SubscribeCommand>> = {
  * only its own keyspace notifications, so those subscriptions go to all primaries.
  */
 export class EngineListener {
-  readonly #client: EngineClient;
-  readonly #clock: Clock;
+  readonly #discovery: EngineDiscovery;
+  readonly #options: ConnectionOptions;
   readonly #guard: InputGuard;
   /** Keyed by subscription ID, which is `<command> <name>`. */
   readonly #subscriptions = new Map<string, Subscription>();
@@ -47,34 +50,43 @@ export class EngineListener {
   readonly #openSubscribers = new Set<Subscriber>();
   /** The server used for channels and patterns whose messages every server delivers. */
   #defaultNode: EngineNode | undefined;
-  #pendingRepair: Promise<void> | undefined;
+  /** The primaries as of the last refresh. */
+  #primaries: readonly EngineNode[] = [];
+  #isRepairing = false;
+  #needsRepair = false;
 
   /** `guard` catches exceptions from message handlers, because any client of the engine can send messages. */
-  constructor(client: EngineClient, clock: Clock, guard: InputGuard) {
+  constructor(discovery: EngineDiscovery, options: ConnectionOptions, guard: InputGuard) {
     this.#guard = guard;
-    this.#client = client;
-    this.#clock = clock;
-    client.onChange = () => this.repair();
+    this.#discovery = discovery;
+    this.#options = options;
+    discovery.onRefresh = () => this.#followTopology();
   }
 
-  /** Subscribes, and resolves once the engine has confirmed the subscription. */
-  async subscribe(command: SubscribeCommand, name: string, onMessage: OnMessage): Promise<void> {
+  /**
+   * Subscribes, and resolves once the engine has confirmed the subscription. Like a read, it is retried until the
+   * request timeout. Rejects with a `DcacheError`.
+   */
+  async subscribe(command: SubscribeCommand, name: string, onMessage: OnMessage, onGap?: () => void): Promise<void> {
+    const { clock, timeoutMs, signal } = this.#options;
+    const untilMs = clock.monotonicMs() + timeoutMs;
     const id = `${command} ${name}`;
-    this.#subscriptions.set(id, { command, name, onMessage });
-    for (let attempt = 1; ; attempt++) {
+    const subscription = { command, name, onMessage, onGap, isConfirmed: false };
+    this.#subscriptions.set(id, subscription);
+    while (this.#subscriptions.get(id) === subscription) {
       try {
         await this.#ensureSubscribed(id);
+        subscription.isConfirmed = true;
         return;
-      } catch (error) {
-        const isMoved = error instanceof EngineError && error.message.startsWith('MOVED ');
-        if (!isMoved || attempt === maxSubscribeAttempts) {
-          this.#subscriptions.delete(id);
+      } catch (thrown) {
+        const { isTransient, error } = classifyError(thrown, /* isRead */ true);
+        if (!isTransient || signal.aborted || clock.monotonicMs() >= untilMs) {
+          if (this.#subscriptions.get(id) === subscription) this.#subscriptions.delete(id);
           throw error;
         }
       }
-      // The channel's slot has moved, so find its new server before the next attempt.
-      await this.#client.discover();
-      await pause(this.#clock, retryDelayMs, this.#client.connectionOptions.signal);
+      this.#discovery.discover();
+      await pause(clock, retryDelayMs, signal);
     }
   }
 
@@ -88,20 +100,33 @@ export class EngineListener {
     await Promise.all(subscribers.map(({ connection }) => connection.send([request])));
   }
 
-  /** Resubscribes after a lost connection or a slot migration, retrying until all subscriptions are confirmed. */
-  repair(): void {
-    this.#pendingRepair ??= this.#resubscribeAll().finally(() => {
-      this.#pendingRepair = undefined;
-    });
+  /** Leaves the servers that are no longer primaries, because they may receive no more messages, and joins new ones. */
+  #followTopology(): void {
+    for (const { node, connection } of this.#openSubscribers) if (node.isRetired) connection.close();
+    const primaries = this.#discovery.primaries.map(({ node }) => node);
+    if (primaries.some((node) => !this.#primaries.includes(node))) void this.#repair();
+    this.#primaries = primaries;
   }
 
-  async #resubscribeAll(): Promise<void> {
-    const { signal } = this.#client.connectionOptions;
-    while (!signal.aborted) {
-      const attempts = [...this.#subscriptions.keys()].map((id) => this.#ensureSubscribed(id));
-      if ((await Promise.allSettled(attempts)).every(({ status }) => status === 'fulfilled')) return;
-      await pause(this.#clock, retryDelayMs, signal);
+  /** Sends the subscriptions that a server is missing, retrying until all are confirmed. */
+  async #repair(): Promise<void> {
+    const { clock, signal } = this.#options;
+    this.#needsRepair = true;
+    if (this.#isRepairing) return;
+    this.#isRepairing = true;
+    while (this.#needsRepair && !signal.aborted) {
+      this.#needsRepair = false;
+      const results = await Promise.allSettled([...this.#subscriptions.keys()].map((id) => this.#ensureSubscribed(id)));
+      if (results.every(({ status }) => status === 'fulfilled')) continue;
+      this.#needsRepair = true;
+      await pause(clock, retryDelayMs, signal);
     }
+    this.#isRepairing = false;
+  }
+
+  #reportGap(id: string): void {
+    const subscription = this.#subscriptions.get(id);
+    if (subscription?.isConfirmed && !this.#options.signal.aborted) subscription.onGap?.();
   }
 
   /** Sends a subscription to the servers that deliver its messages. */
@@ -132,26 +157,31 @@ export class EngineListener {
    * there is no connection to it.
    */
   #selectNodes(command: SubscribeCommand, name: Buffer): readonly EngineNode[] {
-    if (command === 'ssubscribe') return [this.#client.requirePrimary(name)];
+    if (command === 'ssubscribe') return [this.#discovery.requirePrimary(name)];
     const isKeyspaceChannel = name.indexOf('__key') === 0;
-    if (isKeyspaceChannel) return this.#client.primaries.map(({ node }) => node);
+    if (isKeyspaceChannel && this.#discovery.isCluster) return this.#discovery.primaries.map(({ node }) => node);
     // Keep the same server while its connection is open, because a second server would duplicate every message.
     if (!this.#defaultNode || !this.#subscribersByNode.has(this.#defaultNode))
-      this.#defaultNode = this.#client.requirePrimary(undefined);
+      this.#defaultNode = this.#discovery.requirePrimary(undefined);
     return [this.#defaultNode];
   }
 
   #getOrOpenSubscriber(node: EngineNode): Promise<Subscriber> {
     const existing = this.#subscribersByNode.get(node);
     if (existing) return existing;
-    const pendingSubscriber = EngineConnection.open(node.address, this.#client.connectionOptions).then((connection) => {
-      const subscriber: Subscriber = { connection, requested: new Map() };
+    const pendingSubscriber = EngineConnection.open(node.address, this.#options).then((connection) => {
+      if (node.isRetired) {
+        connection.close();
+        throw new Error(`${node.name} is no longer a primary`);
+      }
+      const subscriber: Subscriber = { node, connection, requested: new Map() };
       this.#openSubscribers.add(subscriber);
       connection.onMessage = (reply) => this.#handleMessage(subscriber, reply);
       connection.onClose = () => {
         this.#subscribersByNode.delete(node);
         this.#openSubscribers.delete(subscriber);
-        this.repair();
+        for (const id of subscriber.requested.keys()) this.#reportGap(id);
+        void this.#repair();
       };
       return subscriber;
     });
@@ -174,10 +204,13 @@ export class EngineListener {
       );
       return true;
     }
-    // The engine sends an unsolicited `sunsubscribe` when a slot moves, so subscribe again on the new server. If the
+    // The engine sends an unsolicited `sunsubscribe` when a slot moves, so find the slot's new server. If the
     // subscription is no longer in `requested`, this is the reply to our own `sunsubscribe` instead.
     const isMoved = requested.delete(`ssubscribe ${name}`);
-    if (isMoved) void this.#client.discover().then(() => this.repair());
-    return isMoved;
+    if (!isMoved) return false;
+    this.#reportGap(`ssubscribe ${name}`);
+    this.#discovery.discover();
+    void this.#repair();
+    return true;
   }
 }

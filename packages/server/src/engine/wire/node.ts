@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events';
 import { type Address, formatAddress } from '@dcache/base';
 import type { ConnectionOptions, LaneKind } from './connection.js';
 import { Lane } from './lane.js';
@@ -23,17 +24,29 @@ export class EngineNode {
   readonly name: string;
   /** The default connection, for requests to database 0 that need no confirmation from replicas. */
   readonly data: Lane;
+  readonly #options: ConnectionOptions;
+  readonly #closeController = new AbortController();
   readonly #lanes = new Map<string, Lanes>();
   readonly #makeLanes: (kind: LaneKind) => Lanes;
   /** Identifies the server process, because scan cursors do not survive a restart. Empty if unknown. */
   runId = '';
   /** Whether the server is still loading its data from disk. */
   isLoading = false;
+  isSentinel = false;
+  /** Whether `retire` has been called. */
+  isRetired = false;
 
   /**
    * `replicas` is the number of replicas that must confirm a write. `onLost` is called when a shared connection fails.
    */
-  constructor(address: Address, options: ConnectionOptions, replicas: number, onLost: () => void) {
+  constructor(address: Address, shared: ConnectionOptions, replicas: number, onLost: () => void) {
+    const { signal } = this.#closeController;
+    // Each connection listens to this signal.
+    setMaxListeners(0, signal);
+    if (shared.signal.aborted) this.#close();
+    else shared.signal.addEventListener('abort', this.#close, { signal });
+    const options = { ...shared, signal };
+    this.#options = options;
     this.address = address;
     this.name = formatAddress(address.host, address.port);
     this.#makeLanes = (kind) => {
@@ -50,6 +63,11 @@ export class EngineNode {
     this.data = this.getOrCreateLanes({ database: 0, version: 2 }).data;
   }
 
+  /** Whether the server is connected and has loaded its data. */
+  get isReady(): boolean {
+    return this.data.isOpen && !this.isLoading;
+  }
+
   /** Whether any shared connection is open. Pooled connections do not count. */
   get isOpen(): boolean {
     return [...this.#lanes.values()].some(({ data, writes }) => data.isOpen || writes.lane.isOpen);
@@ -61,8 +79,12 @@ export class EngineNode {
     return this.#lanes.get(key)!;
   }
 
-  close(): void {
-    for (const { data, writes, blockingPool, transactionPool } of this.#lanes.values())
-      for (const lane of [data, writes.lane, blockingPool, transactionPool]) lane.close();
+  /** Closes all connections, including those of blocked commands, once pending requests have had time to finish. */
+  retire(): void {
+    if (this.isRetired) return;
+    this.isRetired = true;
+    this.#options.clock.after(this.#options.timeoutMs, this.#close);
   }
+
+  readonly #close = (): void => this.#closeController.abort();
 }

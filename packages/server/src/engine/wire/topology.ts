@@ -15,18 +15,23 @@ export interface Topology {
   readonly replicas: readonly Address[];
   /** If servers disagree about the topology, the view with the highest rank wins. */
   readonly rank: number;
+  /** In a Sentinel's view, the server that it names as the primary. */
+  readonly elected?: EngineNode;
 }
 
 export interface Primary {
   readonly node: EngineNode;
   /** The first hash slot that the server owns, or 0 if the engine is not a cluster. */
   readonly firstSlot: number;
+  /** The number of slots that the server owns, or 0 if the engine is not a cluster. */
+  readonly slots: number;
 }
+
+export const noTopology: Topology = { isCluster: false, primaries: [], owners: [], replicas: [], rank: 0 };
 
 /** The weight of a rank's main criterion. It exceeds the tiebreaker, which is a replication offset or an epoch. */
 const majorRankWeight = 2 ** 50;
-/** Sentinels and replicas only point to a primary, so their views rank below any primary's own view. */
-const sentinelRank = -0.5;
+/** A replica only points to a primary, so its view ranks below any primary's own view. */
 const replicaRank = -1;
 
 /** Returns the node for an address, creating it if necessary. */
@@ -38,7 +43,8 @@ export async function fetchTopology(node: EngineNode, nodeAt: NodeAt): Promise<T
   const hello = await query(node, 'HELLO', '2');
   const mode = textFieldOf(hello, 'mode');
   if (mode === 'cluster') return fetchClusterTopology(node, nodeAt);
-  if (mode === 'sentinel') return fetchSentinelTopology(node);
+  node.isSentinel = mode === 'sentinel';
+  if (node.isSentinel) return fetchSentinelTopology(node, nodeAt);
   // After the role's name, a replica reports its primary's host and port. A primary reports its offset and replicas.
   const [, ...roleDetails] = (await query(node, 'ROLE').catch(() => [])) as readonly EngineReply[];
   if (textFieldOf(hello, 'role') !== 'master') {
@@ -53,7 +59,35 @@ export async function fetchTopology(node: EngineNode, nodeAt: NodeAt): Promise<T
   }));
   // Prefer the primary with the most replicas, then the highest replication offset.
   const rank = replicas.length * majorRankWeight + Number(offset);
-  return { isCluster: false, primaries: [{ node, firstSlot: 0 }], owners: [], replicas, rank };
+  return { isCluster: false, primaries: [{ node, firstSlot: 0, slots: 0 }], owners: [], replicas, rank };
+}
+
+/** Combines the views of several servers. They can disagree during a failover, or when an old primary returns. */
+export function chooseTopology(views: ReadonlyMap<EngineNode, Topology>): Topology {
+  const ranked = [...views.values()].sort((a, b) => b.rank - a.rank);
+  // Sentinel decides, because an isolated primary still reports that it is the primary.
+  const sentinelView = ranked.find(({ elected }) => elected);
+  if (sentinelView) {
+    const electedView = views.get(sentinelView.elected!);
+    return electedView?.primaries.length ? electedView : sentinelView;
+  }
+  const best = ranked[0]!;
+  if (!best.isCluster) return best;
+  // A primary knows before the other servers that it has given a slot away.
+  const owners = best.owners.map((owner, slot) => (owner && views.get(owner)?.owners[slot]) ?? owner);
+  return { ...best, owners, primaries: primariesOf(owners) };
+}
+
+function primariesOf(owners: Topology['owners']): readonly Primary[] {
+  const primaries = new Map<EngineNode, { node: EngineNode; firstSlot: number; slots: number }>();
+  for (let firstSlot = 0, end = 0; firstSlot < owners.length; firstSlot = end) {
+    const node = owners[firstSlot];
+    while (end < owners.length && owners[end] === node) end++;
+    if (!node) continue;
+    if (!primaries.has(node)) primaries.set(node, { node, firstSlot, slots: 0 });
+    primaries.get(node)!.slots += end - firstSlot;
+  }
+  return [...primaries.values()];
 }
 
 /** Parses a RESP2 map, which is a flat list of names and values. */
@@ -67,40 +101,37 @@ export function textFieldOf(reply: EngineReply, name: string): string {
   return textOf(fieldsOf(reply).get(name));
 }
 
-/**
- * Gets the primary's address from a Sentinel, to query it next. This view ranks above a replica's and below a
- * primary's, whose rank is 0 if the user may not call ROLE.
- */
-async function fetchSentinelTopology(node: EngineNode): Promise<Topology> {
+/** Gets the primary's address from a Sentinel, to query it next. The Sentinel with the latest epoch ranks highest. */
+async function fetchSentinelTopology(node: EngineNode, nodeAt: NodeAt): Promise<Topology> {
   const masters = (await query(node, 'SENTINEL', 'MASTERS')) as readonly EngineReply[];
   if (masters.length !== 1)
     throw new Error(
       `the Sentinel ${node.name} monitors ${masters.length} primaries; set --engine to the address of the primary to use`,
     );
-  const address = { host: textFieldOf(masters[0]!, 'ip'), port: Number(textFieldOf(masters[0]!, 'port')) };
-  return { isCluster: false, primaries: [], owners: [], replicas: [address], rank: sentinelRank };
+  // Unlike the list, this command returns the new primary while the failover is still reconfiguring other replicas.
+  const reply = await query(node, 'SENTINEL', 'GET-MASTER-ADDR-BY-NAME', textFieldOf(masters[0]!, 'name'));
+  const [host, port] = reply as readonly EngineReply[];
+  const address = { host: textOf(host), port: Number(textOf(port)) };
+  const rank = Number(textFieldOf(masters[0]!, 'config-epoch'));
+  return { ...noTopology, replicas: [address], rank, elected: nodeAt(address) };
 }
 
 async function fetchClusterTopology(node: EngineNode, nodeAt: NodeAt): Promise<Topology> {
   const [ranges, info] = await Promise.all([query(node, 'CLUSTER', 'SLOTS'), query(node, 'CLUSTER', 'INFO')]);
   const owners = new Array<EngineNode | undefined>(slotCount).fill(undefined);
-  const firstSlots = new Map<EngineNode, number>();
   const replicas: Address[] = [];
   const addressOf = (server: EngineReply | undefined): Address => {
     const fields = server as readonly EngineReply[];
     return resolveReportedAddress(hostInSlots(fields) ?? '', Number(fields[1]), node);
   };
   for (const [first, last, primary, ...replicaServers] of ranges as readonly (readonly EngineReply[])[]) {
-    const owner = nodeAt(addressOf(primary));
-    owners.fill(owner, Number(first), Number(last) + 1);
-    firstSlots.set(owner, Math.min(Number(first), firstSlots.get(owner) ?? slotCount));
+    owners.fill(nodeAt(addressOf(primary)), Number(first), Number(last) + 1);
     replicas.push(...replicaServers.map(addressOf));
   }
-  const primaries = [...firstSlots].map(([primary, firstSlot]) => ({ node: primary, firstSlot }));
   const epoch = Number(/^cluster_current_epoch:(\d+)/m.exec(textOf(info))?.[1] ?? 0);
   // Prefer a healthy cluster state, then the latest epoch.
   const rank = /^cluster_state:ok/m.test(textOf(info)) ? majorRankWeight + epoch : epoch;
-  return { isCluster: true, primaries: primaries.sort((a, b) => a.firstSlot - b.firstSlot), owners, replicas, rank };
+  return { isCluster: true, primaries: primariesOf(owners), owners, replicas, rank };
 }
 
 async function query(node: EngineNode, ...args: readonly string[]): Promise<EngineReply> {

@@ -1,0 +1,61 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { utf8 } from '@dcache/base';
+import { DcacheError } from '@dcache/protocol/commands';
+import { turn } from '@dcache/testing';
+import type { OrderedRequest } from './engine-link.js';
+import { EnginePipeline } from './pipeline.js';
+
+/** A cluster that replies only when the test calls one of the functions in `pending`. */
+function setUp({ acceptsTransactions = true } = {}) {
+  const sent: string[] = [];
+  const pending: ((error?: DcacheError) => void)[] = [];
+  const receive = (label: string, requests: readonly OrderedRequest[]): Promise<DcacheError | undefined> => {
+    sent.push(label + requests.map(({ args }) => args[0]).join());
+    return new Promise((resolve) => pending.push(resolve));
+  };
+  const pipeline = new EnginePipeline({
+    isCluster: true,
+    sendInOrder: async (requests) => {
+      const error = await receive('', requests);
+      for (const { resolve, reject } of requests)
+        if (error) reject(error);
+        else resolve(1);
+      return error ? [error] : [];
+    },
+    tryTransaction: async (requests) => {
+      if (!acceptsTransactions) return undefined;
+      await receive('MULTI ', requests);
+      return requests.map(() => 1);
+    },
+  });
+  /** The first letter of a name is its key. */
+  const write = (name: string): Promise<unknown> =>
+    pipeline.write(utf8(name[0]!), [name]).catch(({ code }: DcacheError) => code);
+  return { sent, pending, write };
+}
+
+test('slots run concurrently, and the writes that wait for a slot form one transaction', async () => {
+  const { sent, pending, write } = setUp();
+  for (const name of ['a1', 'b1', 'b2']) void write(name);
+  await turn();
+  for (const name of ['a2', 'c1', 'a3']) void write(name);
+  await turn();
+  assert.deepEqual(sent, ['a1', 'MULTI b1,b2', 'c1']);
+  pending[0]!();
+  await turn();
+  assert.equal(sent.at(-1), 'MULTI a2,a3');
+});
+
+test('after a rejected transaction the writes run one at a time, and none overtakes a failed write', async () => {
+  const { sent, pending, write } = setUp({ acceptsTransactions: false });
+  const results = ['a1', 'a2', 'a3', 'b1'].map(write);
+  await turn();
+  assert.deepEqual(sent.toSorted(), ['a1', 'b1']);
+  for (const reply of pending.splice(0)) reply();
+  await turn();
+  results.push(write('a4'));
+  pending[0]!(new DcacheError('unknown-outcome', 'the connection failed'));
+  assert.deepEqual(await Promise.all(results), [1, 'unknown-outcome', 'no-leader', 1, 'no-leader']);
+  assert.equal(sent.length, 3);
+});
