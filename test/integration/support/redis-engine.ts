@@ -2,13 +2,23 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { eventually, freePort, whyNoRedis } from '@dcache/testing';
+import { eventually, freePort, seedCount, whyNoRedis } from '@dcache/testing';
 import { RespWire } from './resp-wire.js';
 
 const slots = 16_384;
 
 /** The reason to skip tests with an engine. In CI, redis-server must be installed. */
 export const noRedis: string | false = !process.env['DCACHE_CI'] && whyNoRedis();
+
+/** The server that the generated tests use. Set `ENGINE_SERVER` to test another, such as Valkey. */
+export const generatedTestServer: string =
+  process.env['ENGINE_SERVER'] || process.env['NEW_REDIS_SERVER'] || 'redis-server';
+
+/** Returns the seeds of a generated test. `ENGINE_SEEDS=1-200` selects a range. */
+export function engineSeeds(full: number, few: number): readonly number[] {
+  const [first = 1, last = first] = (process.env['ENGINE_SEEDS'] ?? `1-${seedCount(full, few)}`).split('-').map(Number);
+  return Array.from({ length: last - first + 1 }, (_, at) => first + at);
+}
 
 /** Starts the synchronization of a replica immediately, instead of waiting for other replicas that could share it. */
 const sync = ['--repl-diskless-sync-delay', '0'];
@@ -33,8 +43,13 @@ export class RedisEngine {
     this.nodes = nodes;
   }
 
-  /** `extra` contains additional flags for each server. */
-  static async start(primaries: number, extra: readonly string[] = [], program = 'redis-server'): Promise<RedisEngine> {
+  /** `extra` contains additional flags for each server. Only the first `owners` primaries of a cluster get slots. */
+  static async start(
+    primaries: number,
+    extra: readonly string[] = [],
+    program = 'redis-server',
+    owners: number = primaries,
+  ): Promise<RedisEngine> {
     const folder = mkdtempSync(join(tmpdir(), 'dcache-engine-'));
     const nodes: RedisNode[] = [];
     for (let i = 0; i < (primaries === 1 ? 1 : 2 * primaries); i++) {
@@ -53,7 +68,7 @@ export class RedisEngine {
     }
     const engine = new RedisEngine(folder, nodes);
     try {
-      if (primaries > 1) await engine.#join(primaries);
+      if (primaries > 1) await engine.#join(primaries, owners);
     } catch (error) {
       engine.stop();
       throw error;
@@ -98,14 +113,14 @@ export class RedisEngine {
     });
   }
 
-  async #join(primaries: number): Promise<void> {
+  async #join(primaries: number, owners: number): Promise<void> {
     for (const [at, { wire }] of this.nodes.entries()) await wire.send('CLUSTER', 'SET-CONFIG-EPOCH', `${at + 1}`);
     const [first, ...others] = this.nodes as [RedisNode, ...RedisNode[]];
     for (const { port, busPort } of others)
       await first.wire.send('CLUSTER', 'MEET', '127.0.0.1', `${port}`, `${busPort}`);
-    for (const [at, { wire }] of this.nodes.slice(0, primaries).entries()) {
-      const from = Math.floor((slots * at) / primaries);
-      await wire.send('CLUSTER', 'ADDSLOTSRANGE', `${from}`, `${Math.floor((slots * (at + 1)) / primaries) - 1}`);
+    for (const [at, { wire }] of this.nodes.slice(0, owners).entries()) {
+      const from = Math.floor((slots * at) / owners);
+      await wire.send('CLUSTER', 'ADDSLOTSRANGE', `${from}`, `${Math.floor((slots * (at + 1)) / owners) - 1}`);
     }
     for (const [at, { wire }] of this.nodes.slice(primaries).entries()) {
       const id = (await this.nodes[at]!.wire.send('CLUSTER', 'MYID')).split('\r\n')[1]!;
