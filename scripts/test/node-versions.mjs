@@ -13,7 +13,11 @@ const versions = process.argv.includes('--all')
   ? ['20.19.0', '22.12.0', '22', '24.0.0', '24', '26.0.0', '26']
   : ['20.19.0', '24', '26'];
 const given = process.argv.slice(2).filter((arg) => !['--quick', '--all'].includes(arg));
-const withThreads = ['server/io', 'packages/server/src/api/redis-sync.medium.test.ts'];
+const withThreads = [
+  'server/io',
+  'packages/server/src/api/handover.medium.test.ts',
+  'packages/server/src/api/redis-sync.medium.test.ts',
+];
 
 function testsOf(version) {
   if (given.length > 0) return given;

@@ -1,0 +1,72 @@
+/**
+ * A connection changes its owner several times: from the multiplexer to TLS, to a fast path, and to `node:http` or the
+ * main thread. Each owner must receive the bytes that the previous one has buffered, in their order.
+ */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { after, before, describe, test } from 'node:test';
+import { SeededRandom } from '@dcache/base';
+import { noThreads, seedCount, TestCa, temporaryDirectory, until } from '@dcache/testing';
+import { connectCutting, httpPipeline, type Pipeline, respPipeline } from '#test/pipelines.js';
+import { command, portOf, started } from '#test/thread-node.js';
+import type { Server } from '../node/server.js';
+
+const firstSeed = Number(process.env['PROPERTY_SEED'] ?? 1);
+const authority = new TestCa(temporaryDirectory('handover-'), 'ca');
+const { cert, key } = authority.issue('localhost');
+
+const protocols = {
+  HTTP: {
+    generate: httpPipeline,
+    last: Buffer.from('GET /-/live HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n'),
+    check(responses: string, { requests }: Pipeline): void {
+      const statuses = [...responses.matchAll(/HTTP\/1\.1 (\d{3})/g)].map(([, status]) => status);
+      assert.deepEqual(statuses, Array(requests.length + 1).fill('200'));
+    },
+  },
+  RESP: {
+    generate: respPipeline,
+    last: command('QUIT'),
+    check(replies: string, { requests }: Pipeline): void {
+      assert.doesNotMatch(replies, /^-/m);
+      assert.equal(replies.match(/^[+:]/gm)?.length, requests.length + 1);
+    },
+  },
+};
+
+for (const ioThreads of [0, 2])
+  for (const hasTls of [false, true]) {
+    const title = `${hasTls ? 'with' : 'without'} TLS, on ${ioThreads ? 'I/O threads' : 'the main thread'}`;
+    describe(title, { skip: ioThreads > 0 && noThreads }, () => {
+      let server: Server;
+      before(async () => {
+        server = await started({ ioThreads, ...(hasTls && { serverTlsCertFile: cert, serverTlsKeyFile: key }) });
+      });
+      after(() => server.stop());
+
+      /** Sends the bytes, and returns everything that arrives until the server closes the connection. */
+      async function exchange(random: SeededRandom, bytes: Buffer): Promise<string> {
+        const socket = await connectCutting(random, portOf(server), hasTls ? readFileSync(authority.cert) : undefined);
+        let received = '';
+        socket.on('data', (part: Buffer) => (received += part.toString('latin1'))).on('error', () => {});
+        socket.write(bytes);
+        await until('the server closes the connection', () => socket.destroyed);
+        return received;
+      }
+
+      for (const [name, { generate, last, check }] of Object.entries(protocols))
+        test(`pipelined ${name} requests store the bytes that were sent, wherever the stream is cut`, async () => {
+          for (let seed = firstSeed; seed < firstSeed + seedCount(600, 40); seed++) {
+            const random = new SeededRandom(seed);
+            const pipeline = generate(random, `${name}-${seed}`);
+            const responses = await exchange(random, Buffer.concat([...pipeline.requests, last]));
+            const reads = [command('MGET', ...pipeline.values.keys()), command('FLUSHALL'), command('QUIT')];
+            const stored = await exchange(random, Buffer.concat(reads));
+            // An array of values has the same encoding as a command.
+            const expected = `${command(...pipeline.values.values()).toString('latin1')}+OK\r\n+OK\r\n`;
+            assert.ok(stored === expected, `seed ${seed}: a stored value differs from its request`);
+            check(responses, pipeline);
+          }
+        });
+    });
+  }
