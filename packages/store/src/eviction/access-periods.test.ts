@@ -77,6 +77,26 @@ for (const eviction of ['s3fifo', 'volatile'] as const)
       assert.equal(reportedReads(store, 1), 1);
     });
 
+    for (const passes of [1, 2, 6])
+      for (const isHotDuringJob of [true, false].slice(0, passes > 2 ? 1 : 2))
+        test(`a large write keeps keys that are popular ${isHotDuringJob ? 'during' : 'after'} ${passes} reads of all keys`, () => {
+          const store = storeWith(capacity);
+          for (let key = 0; key < passes * capacity; key += 10) {
+            reportedReads(store, key % capacity, 10);
+            if (isHotDuringJob) reportedReads(store, 0, 10);
+          }
+          for (let round = 0; round < 3; round++) reportedReads(store, 0, 10);
+          write(store, 1_000, 1, { bytes: 40 * entryBytes });
+          // This fails if a key is missing.
+          reportedReads(store, 0, 10);
+        });
+
+    test('reads of all keys stop being reported while nothing is written', () => {
+      const store = storeWith(capacity);
+      for (let key = 0; key < 5 * capacity; key += 10) reportedReads(store, key % capacity, 10);
+      assert.equal(reportedReads(store, 0, capacity), 0);
+    });
+
     test('after a job has read all keys, the first eviction lets the keys in use move again', () => {
       const store = storeWith(capacity);
       reportedReads(store, 0, capacity);

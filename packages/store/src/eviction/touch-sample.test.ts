@@ -4,7 +4,7 @@ import { AccessPeriods } from './access-periods.js';
 import { TouchSample } from './touch-sample.js';
 
 test('ids with the same low bits are each returned once, unless they were forgotten', () => {
-  const sample = new TouchSample(new AccessPeriods());
+  const sample = new TouchSample(new AccessPeriods(() => 1_000));
   for (const id of [1, 4_097, 8_193, 12_289]) sample.note(id);
   sample.forget(1);
   sample.forget(8_193);

@@ -37,7 +37,7 @@ export abstract class Volatile extends Eviction {
 /** Evicts the least recently used entry that has a TTL. */
 export class VolatileLru extends Volatile {
   override needsTouch(id: number): boolean {
-    return !this.host.periods.isCurrent(id) && this.#hasExpiry(id);
+    return this.#hasExpiry(id) && this.host.periods.noteRead(id);
   }
 
   override touch(id: number): void {
