@@ -27,3 +27,26 @@ test('commands that would block the node are refused with advice, and the connec
   await client.mset(many(10_001).flatMap((key) => [key, sketch]));
   await assert.rejects(client.pfcount(many(10_001)), /at most 10000 HyperLogLogs/);
 });
+
+test('the commands of a transaction or script do not each keep a copy of the value that they read', async (t) => {
+  const redis = await startRedis();
+  const client = new Redis(redis.url);
+  t.after(() => client.quit().then(() => redis.stop()));
+  await client.setbit('filter', 49_999, 1);
+  const transaction = client.multi();
+  for (let at = 0; at < 25_000; at++) transaction.setbit('filter', at, 1);
+  assert.equal((await transaction.exec())!.filter(([error]) => error).length, 0);
+  const script = "local n = 0; for at = 0, 24999 do n = n + redis.call('GETBIT', KEYS[1], at) end; return n";
+  assert.equal(await client.eval(script, 1, 'filter'), 25_000);
+  // A reply keeps its values.
+  const [[error]] = (await client
+    .multi()
+    .set('a', 1)
+    .mget(Array(25_000).fill('filter'))
+    .exec()
+    .then(
+      (results) => results!.slice(1),
+      (thrown) => [[thrown]],
+    )) as [[Error]];
+  assert.match(error.message, /more than \d+ bytes/);
+});
