@@ -109,6 +109,8 @@ export async function readConfigFile(path: string): Promise<FileValues> {
 
 /** Parses a file into its top-level key-value pairs. */
 async function parseTopLevel(text: string, format: string, path: string): Promise<Record<string, unknown>> {
+  if (/^\s*(```|~~~)/.test(text))
+    throw new TypeError(`--conf ${path} begins with a Markdown code fence; remove the first and the last line`);
   let parsed: unknown;
   try {
     parsed = await parsers[format]!(text, path);
@@ -163,7 +165,8 @@ function toSettingValues(
     // A list parses as null if all of its items are commented out.
     if (value === null && kind === 'list') continue;
     if (values.has(name)) throw new TypeError(`--conf ${path}: ${name} is set twice, with different spellings`);
-    values.set(name, toRawValue(value, key, path));
+    // YAML parses an empty value as null.
+    values.set(name, toRawValue(parsers[formatOf(path)] === parseYaml ? (value ?? '') : value, key, path));
     // An invisible character next to a value becomes part of it, so allow one only in free text such as a name. In
     // `data-dir`, it would put the log outside the intended volume.
     const isFreeText = kind === 'text' && !choices && name !== 'data-dir';

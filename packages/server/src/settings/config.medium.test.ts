@@ -386,3 +386,18 @@ test('the command serves all protocols unless a flag or a variable names one, or
   assert.deepEqual(await served(['--no-grpc']), ['http', 'resp']);
   for (const flag of ['--redis-port', '--redis-cluster-port']) assert.deepEqual(await served([flag, '6379']), []);
 });
+
+test('an empty YAML value means the same as an empty value in other formats', async () => {
+  for (const key of ['zone', 'token', 'max-bytes']) {
+    const resultOf = async (name: string, text: string): Promise<unknown> =>
+      options(['--id', 'a', '--conf', await file(name, text)]).catch(({ message }) => message.replace(name, ''));
+    assert.deepEqual(await resultOf('blank.yaml', `${key}:\n`), await resultOf('blank.toml', `${key} = ""\n`), key);
+  }
+});
+
+test('a Markdown fence around a file is named as the cause', async () => {
+  for (const [format, text] of Object.entries({ json: '{"http": true}', yaml: 'http: true', env: 'HTTP=true' })) {
+    const path = await file(`fenced.${format}`, ['```text', text, '```'].join('\n'));
+    await assert.rejects(load(['--conf', path]), /begins with a Markdown code fence/);
+  }
+});

@@ -55,11 +55,7 @@ export function findJsonFault(text: string): JsonFault | undefined {
       if (keySetStack.at(-1)!.has(key)) stop(offset, `the key ${JSON.stringify(key)} occurs twice`);
       keySetStack.at(-1)!.add(key);
     },
-    onError: (code, offset) =>
-      stop(
-        offset,
-        offset >= text.length ? 'unexpected end of JSON' : (messages[printParseErrorCode(code)] ?? 'invalid JSON'),
-      ),
+    onError: (code, offset) => stop(offset, describeError(printParseErrorCode(code), text.slice(offset))),
   };
   try {
     visit(text, visitor, { disallowComments: true });
@@ -67,4 +63,12 @@ export function findJsonFault(text: string): JsonFault | undefined {
     if (!fault) throw error;
   }
   return fault;
+}
+
+/** `rest` is the text from the error onward. */
+function describeError(code: string, rest: string): string {
+  if (rest === '') return 'unexpected end of JSON';
+  const [, word] = /^-?(NaN|Infinity|undefined|None)\b/.exec(rest) ?? [];
+  if (word) return `invalid JSON: ${word} is not a JSON value; write a value or remove the key`;
+  return messages[code] ?? 'invalid JSON';
 }
