@@ -35,9 +35,9 @@ export function addKeyCommands(
   onAction: (action: KeyAction) => void,
 ): void {
   command('increment <key>', 'increment a counter and print its new value; a missing key counts as 0')
-    .option('--by <amount>', 'amount to add; may be negative', parseInt64, 1n)
+    .option('--by <amount>', 'amount to add; may be negative (default: 1)', parseInt64)
     .option('--ttl <time>', 'TTL if the key is created, such as 30s; an existing key keeps its TTL', parseTtl)
-    .action((key: string, { by, ttl }: { by: bigint; ttl?: number }) => {
+    .action((key: string, { by = 1n, ttl }: { by?: bigint; ttl?: number }) => {
       onAction({ kind: 'increment', key, amount: by, ttlMs: ttl });
     });
   command(

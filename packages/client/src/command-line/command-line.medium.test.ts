@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { clientCommands } from '@dcache/base';
 import { CommanderError } from 'commander';
 import { type Action, parseCommandLine } from './command-line.js';
 
@@ -157,4 +158,14 @@ test('an error of the command line starts like any other, and names its reason',
       message,
     );
   }
+});
+
+test('every command prints its help', (context) => {
+  const { mock } = context.mock.method(process.stdout, 'write', () => true);
+  const helpOf = (...words: string[]): string => {
+    mock.resetCalls();
+    assert.throws(() => parseCommandLine([...words, '--help'], '0'), { exitCode: 0 }, words.join(' '));
+    return mock.calls.map((call) => call.arguments[0]).join('');
+  };
+  for (const name of clientCommands) assert.match(helpOf(name), /^Usage: dcache-client /, name);
 });
