@@ -76,6 +76,7 @@ export class KeyCalls {
       names: [name],
       isWrite: false,
       valueBytes: 0,
+      level,
       limit,
       toRequest,
       send: near ? () => near.entry(key, () => limit, read) : read,
@@ -93,7 +94,16 @@ export class KeyCalls {
     const limit = this.#caller.limit(options, /* needsLeader */ level !== 'local');
     const toRequest = () => v1GetManyRequest(keys, level);
     const send = () => this.#sendRead(cacheServiceV1.getMany, toRequest(), level, limit);
-    return this.#scheduleRead({ method: 'getMany', names, isWrite: false, valueBytes: 0, limit, toRequest, send });
+    return this.#scheduleRead({
+      method: 'getMany',
+      names,
+      isWrite: false,
+      valueBytes: 0,
+      level,
+      limit,
+      toRequest,
+      send,
+    });
   }
 
   write<Name extends WriteMethod>(write: Write<Name>, options: TracedOptions): Promise<ResponseOf<Name>> {

@@ -133,6 +133,52 @@ test('a batch is marked as a retry after a lost reply', async (t) => {
   assert.deepEqual(flags, [false, true]);
 });
 
+test('a batch that reads too much succeeds after a lost connection, although it can no longer be split', async (t) => {
+  let batches = 0;
+  await using client = await open(t, (call) =>
+    call.method === 'Batch' && batches++ === 0 ? call.loseReply() : call.forward(),
+  );
+  await client.set('page', 'x'.repeat(200_000));
+  const calls = times(50, () => [client.get('page'), client.touch('page', '1h')]).flat();
+  assert.deepEqual(new Set(await codes(calls)), new Set(['ok']));
+  await client.delete('page');
+});
+
+test('a batch that is split counts only the errors that the application gets', async (t) => {
+  await using client = await open(t);
+  const countErrors = async (): Promise<number> =>
+    Number(/errors_total{.*grpc.*too-large.*} (\d+)/.exec((await http(port, 'GET', '/-/metrics')).text)?.[1] ?? 0);
+  await client.set('counted', 'x'.repeat(200_000));
+  const before = await countErrors();
+  const calls = [client.touch('counted', '1h'), client.set('counted', 'x'.repeat(210_000))];
+  const reads = times(50, () => [client.get('counted'), client.touch('counted', '1h')]).flat();
+  const failures = (await codes([...calls, ...reads])).filter((code) => code !== 'ok');
+  assert.deepEqual([failures, (await countErrors()) - before], [['too-large'], 1]);
+  await client.delete('counted');
+});
+
+test('equal reads between two writes transfer their value once, and each caller gets its own copy', async (t) => {
+  const sizes: number[] = [];
+  await using client = await open(t, (call) => {
+    if (call.method === 'Batch')
+      sizes.push(cacheServiceV1.batch.requestDeserialize(call.body.subarray(5)).calls.length);
+    return call.forward();
+  });
+  const getMany = async () => (await client.getMany(['shared']))[0]!.value as Buffer;
+  const first = client.set('shared', 'first');
+  const groups = times(3, (at) => {
+    void client.set('shared', `${at}`);
+    return Promise.all([...times(20, () => client.get('shared')), ...times(2, () => getMany())]);
+  });
+  await first;
+  for (const [at, results] of (await Promise.all(groups)).entries())
+    for (const value of results) {
+      assert.equal(String(value), `${at}`);
+      value!.fill(0);
+    }
+  assert.deepEqual(sizes, [9]);
+});
+
 test('while writes are stalled, the reads between them succeed', async (t) => {
   let isStalled = false;
   const held: RelayedCall[] = [];

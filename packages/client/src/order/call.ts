@@ -1,4 +1,4 @@
-import type { BatchMethod, SessionStamp } from '@dcache/protocol';
+import type { BatchMethod, ReadLevel, SessionStamp } from '@dcache/protocol';
 import type { CallLimit } from '../connection/call-limit.js';
 
 /** A read or write that takes effect after the earlier calls on its keys. */
@@ -9,6 +9,8 @@ export interface Call<Result = unknown> {
   readonly isWrite: boolean;
   readonly valueBytes: number;
   readonly limit: CallLimit;
+  /** The consistency level of a read, if it is not the default. */
+  readonly level?: ReadLevel | undefined;
   /** Set for a read whose caller sees neither the revision nor the TTL. */
   readonly isValueOnly?: boolean;
   toRequest(stamp?: SessionStamp): unknown;

@@ -41,20 +41,24 @@ interface MethodContext {
   readonly toResponse: ((reply: Reply) => unknown) | undefined;
 }
 
+/** The parts of a call that its metrics need. */
+interface MeasuredCall {
+  readonly request: unknown;
+  readonly metadata: CallMetadata;
+  /** Set for a call in a batch. Receives the function that records the call, because the batch may be sent again. */
+  readonly deferMetrics?: (record: () => void) => void;
+}
+
 /** A call in progress. Once it has finished, this object describes it for the slow log and traces. */
 class RunningCall implements RequestDetails, WriteReceiver {
   readonly id: number | undefined;
   error: DcacheError | undefined = undefined;
   readonly #method: MethodContext;
-  readonly #call: { readonly request: unknown; readonly metadata: CallMetadata };
+  readonly #call: MeasuredCall;
   readonly #respond: Answer;
   readonly #startMs: number;
 
-  constructor(
-    method: MethodContext,
-    call: { readonly request: unknown; readonly metadata: CallMetadata },
-    respond: Answer,
-  ) {
+  constructor(method: MethodContext, call: MeasuredCall, respond: Answer) {
     const { metrics } = method;
     this.#method = method;
     this.#call = call;
@@ -99,7 +103,9 @@ class RunningCall implements RequestDetails, WriteReceiver {
 
   #recordMetrics(): void {
     const { metrics, series } = this.#method;
-    if (series) metrics?.recordRequest(series, this.#startMs, this);
+    if (!series) return;
+    if (this.#call.deferMetrics) this.#call.deferMetrics(() => metrics?.recordRequest(series, this.#startMs, this));
+    else metrics?.recordRequest(series, this.#startMs, this);
   }
 }
 
