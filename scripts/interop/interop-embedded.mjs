@@ -8,7 +8,10 @@ import { join } from 'node:path';
 import { buildSync } from 'esbuild';
 import { freePortFiles, installPacked, isInstallOnly, run } from './packed.mjs';
 
+const isQuick = process.argv.includes('--quick');
+const hasRunners = !isQuick && process.argv[2] !== '--platform';
 const packages = [
+  ...(hasRunners ? ['jest@30', 'vitest@4'] : []),
   ...['bullmq@6', 'ioredis@6', 'redis@5', 'connect-redis@9', 'express@5', 'express-session@1'],
   ...['socket.io@4', 'socket.io-client@4', '@socket.io/redis-adapter@8', '@sinonjs/fake-timers@14'],
   ...['ioredis5@npm:ioredis@5', 'redis4@npm:redis@4', 'redis6@npm:redis@6', 'keyv@5', '@keyv/redis@5'],
@@ -19,7 +22,10 @@ const files = {
   'server.mjs': textOf('examples/embedded/server.mjs'),
   'delayed-job.test.mjs': textOf('examples/embedded/delayed-job.test.mjs'),
   'application.test.mjs': textOf('test/programs/embedded-application.test.mjs'),
-  'fake-timers.test.mjs': textOf('test/programs/fake-timers.test.mjs'),
+  'fake-timers.test.mjs': textOf('test/programs/fake-timers/node.test.mjs'),
+  'cases.cjs': textOf('test/programs/fake-timers/cases.cjs'),
+  'jest.test.cjs': textOf('test/programs/fake-timers/jest.test.cjs'),
+  'vitest.test.mjs': textOf('test/programs/fake-timers/vitest.test.mjs'),
   'accelerate.test.mjs': textOf('test/programs/accelerate.test.mjs'),
   'tutorial.test.mjs': textOf('test/programs/tutorial.test.mjs'),
   'aging.test.mjs': textOf('test/programs/aging.test.mjs'),
@@ -62,7 +68,6 @@ if (process.argv[2] === '--platform') {
   });
   process.exit(status ?? 1);
 }
-const isQuick = process.argv.includes('--quick');
 // The tests of `packages/embedded` cover the subjects of the second list without the example applications.
 const tests = [
   'fake-timers',
@@ -97,6 +102,10 @@ try {
   }
   for (const test of tests)
     console.log(run(process.execPath, ['--test', '--test-timeout=300000', `${test}.test.mjs`], folder));
+  if (hasRunners) {
+    run('npx', ['jest', '--testMatch', '**/jest.test.cjs'], folder);
+    console.log(run('npx', ['vitest', 'run', 'vitest.test.mjs'], folder));
+  }
   for (const args of platformRuns) console.log(run(...checkCommand(['--untimed', ...args]), folder));
 } catch (error) {
   console.error(error.message);

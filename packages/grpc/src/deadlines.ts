@@ -21,8 +21,6 @@ export class Deadlines {
   /** When the timer will fire, or Infinity if it is not armed. */
   #dueAtMs = Number.POSITIVE_INFINITY;
   #cancelTimer: () => void = () => {};
-  /** The `setTimeout` that armed the timer. If a test has since removed its fake timers, the timer must be rearmed. */
-  #armedWith: unknown;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -35,12 +33,7 @@ export class Deadlines {
 
   add(call: HasDeadline, nowMs: number): void {
     this.#calls.add(call);
-    const isTimerStale = this.#armedWith !== setTimeout;
-    if (call.deadlineMs < this.#dueAtMs || isTimerStale) {
-      // A stale timer may be overdue, in which case its replacement is due now.
-      const previousDueAtMs = Math.max(this.#dueAtMs, nowMs);
-      this.#arm(Math.min(call.deadlineMs, previousDueAtMs), nowMs);
-    }
+    if (call.deadlineMs < this.#dueAtMs) this.#arm(call.deadlineMs, nowMs);
   }
 
   delete(call: HasDeadline): void {
@@ -56,7 +49,6 @@ export class Deadlines {
   #arm(dueAtMs: number, nowMs: number): void {
     this.#cancelTimer();
     this.#dueAtMs = dueAtMs;
-    this.#armedWith = setTimeout;
     this.#cancelTimer = this.#clock.after(Math.max(0, Math.min(dueAtMs - nowMs, maxDelayMs)), () =>
       this.#expireDueCalls(),
     );

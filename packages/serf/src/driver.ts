@@ -1,4 +1,4 @@
-import type { Clock, Logger } from '@dcache/base';
+import { type Clock, type Logger, realTimers } from '@dcache/base';
 import type { AddressSelector, ConnectionEnds } from './address-choice.js';
 import type { SerfEvent, StreamPing } from './core/effects.js';
 import type { Endpoint, PushPullState, SwimMessage } from './core/message.js';
@@ -356,7 +356,7 @@ export class Driver {
   #drainSocketsThenTick(turn = 0): void {
     const { transport } = this.#setup;
     const receivedBefore = transport.receivedPacketCount;
-    setImmediate(() => {
+    realTimers.setImmediate(() => {
       if (this.#isStopped) return;
       if (transport.receivedPacketCount - receivedBefore >= datagramsPerTurn && turn < maxDrainTurns)
         this.#drainSocketsThenTick(turn + 1);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, before, type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SeededRandom } from '@dcache/base';
+import { realTimers, SeededRandom } from '@dcache/base';
 import { Client, type ClientOptions, ClientStore } from '@dcache/client';
 import { eventually, until } from '@dcache/testing';
 import {
@@ -145,7 +145,7 @@ test('close completes earlier calls, and immediately ends watches, scans and new
   const watching = client.watch({ prefix: 'quiet' }).next();
   const deletions = upTo(10).map((at) => client.delete(`closing:${at}`));
   // The time limit must not expire on a slow machine.
-  t.mock.method(globalThis, 'setTimeout', () => undefined, { times: 1 });
+  t.mock.method(realTimers, 'setTimeout', () => undefined, { times: 1 });
   const closing = client.close();
   await Promise.all([watching, scan.next(), client.get('k')].map((call) => assert.rejects(call, { code: 'closed' })));
   await closing;

@@ -1,3 +1,5 @@
+import { isFakeTimer, realMonotonicMs, realTimers, realWallMs } from './real-timers.js';
+
 /**
  * A source of time that simulations can replace. Use `monotonicMs` for timeouts and durations. Use `wallMs` only for
  * times that people or other machines read, because it can jump.
@@ -83,19 +85,75 @@ export function callAt(clock: Pick<Clock, 'after' | 'monotonicMs'>, atMs: number
 
 /** About 24 days. Node.js runs a timer with a longer delay immediately. */
 const maxTimerMs = 2 ** 31 - 1;
+/** The shortest interval at which a fake timer is checked for its removal. */
+const minRemovalCheckMs = 10;
 
-/** The real system clock. */
+/** The system clock. It ignores the fake timers of an application's tests. */
+export const realClock: Clock = {
+  monotonicMs: realMonotonicMs,
+  wallMs: realWallMs,
+  after: (delayMs, run) => startTimer(realTimers, delayMs, run, /* keepsProcessAlive */ false),
+  every(intervalMs, run) {
+    const timer = realTimers.setInterval(run, intervalMs).unref();
+    return () => realTimers.clearInterval(timer);
+  },
+};
+
+/**
+ * The system clock. It follows the fake timers of an application's tests, so that they can expire values. Its timers
+ * continue when the test removes its fake timers.
+ */
 export const systemClock: Clock = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
-  after(delayMs, run) {
-    const timer = setTimeout(run, Math.min(delayMs, maxTimerMs));
-    timer.unref();
-    return () => clearTimeout(timer);
-  },
+  after: (delayMs, run) => startSystemTimer(delayMs, run, /* keepsProcessAlive */ false),
   every(intervalMs, run) {
-    const timer = setInterval(run, intervalMs);
-    timer.unref();
-    return () => clearInterval(timer);
+    if (!isFakeTimer(setInterval)) {
+      // Fake timers may be installed by the time of the cancellation, and cannot clear this timer.
+      const clear = clearInterval;
+      const timer = setInterval(run, intervalMs).unref();
+      return () => clear(timer);
+    }
+    const repeat = (): void => {
+      // Reschedule first, so that the timer continues even if `run` throws.
+      cancel = systemClock.after(intervalMs, repeat);
+      run();
+    };
+    let cancel = systemClock.after(intervalMs, repeat);
+    return () => cancel();
   },
 };
+
+/** Like `systemClock.after`, but can keep the process alive. */
+export function startSystemTimer(delayMs: number, run: () => void, keepsProcessAlive: boolean): () => void {
+  const timers = { setTimeout, clearTimeout };
+  if (timers.setTimeout === realTimers.setTimeout || !isFakeTimer(timers.setTimeout))
+    return startTimer(timers, delayMs, run, keepsProcessAlive);
+  // A test discards its pending fake timers when it removes them. A real timer detects that, and takes over.
+  const fire = (): void => {
+    cancel();
+    run();
+  };
+  const cancelFake = startTimer(timers, delayMs, fire, keepsProcessAlive);
+  const check = realTimers.setInterval(
+    () => setTimeout !== timers.setTimeout && fire(),
+    Math.min(Math.max(delayMs, minRemovalCheckMs), maxTimerMs),
+  );
+  if (!keepsProcessAlive) check.unref();
+  const cancel = (): void => {
+    if (setTimeout === timers.setTimeout) cancelFake();
+    realTimers.clearInterval(check);
+  };
+  return cancel;
+}
+
+function startTimer(
+  timers: Pick<typeof realTimers, 'setTimeout' | 'clearTimeout'>,
+  delayMs: number,
+  run: () => void,
+  keepsProcessAlive: boolean,
+): () => void {
+  const timer = timers.setTimeout(run, Math.min(delayMs, maxTimerMs));
+  if (!keepsProcessAlive) timer.unref();
+  return () => timers.clearTimeout(timer);
+}

@@ -6,6 +6,7 @@ import type { Events } from '../events/events.js';
 import type { Reporter } from '../events/reporter.js';
 import { GossipBus } from '../net/gossip-bus.js';
 import type { ResolvedOptions } from '../options.js';
+import { transportClock } from '../time/waking-clock.js';
 
 export interface NetworkHost {
   readonly peerId: string;
@@ -39,6 +40,7 @@ export class Network {
     else if (options.listen !== undefined)
       this.#bus = new GossipBus({
         ...options,
+        clock: transportClock(options.clock),
         node: host.peerId,
         incarnation: host.incarnation.toString(36),
         listen: options.listen,
@@ -84,7 +86,7 @@ export class Network {
         reporter.report(error);
       },
     };
-    await this.#bus?.start(busHandlers, { id: peerId, cluster, maxQueueBytes, clock });
+    await this.#bus?.start(busHandlers, { id: peerId, cluster, maxQueueBytes, clock: transportClock(clock) });
   }
 
   /** All live members, this node first. */

@@ -1,4 +1,4 @@
-import type { Clock } from '@dcache/base';
+import { type Clock, realTimers } from '@dcache/base';
 import { isSystemClock } from './waking-clock.js';
 
 /** Maximum number of reads that share one cached time. */
@@ -11,7 +11,8 @@ const resolutionMs = 1;
 const exactTimeWindowMs = 1_000;
 
 /** The original functions, captured so that a test's fake timers can be detected. */
-const { performance, setTimeout } = globalThis;
+const { performance } = globalThis;
+const { setTimeout } = realTimers;
 const { now: monotonicNow } = performance;
 
 /** Returns monotonic time, which may be cached unless `deadlineMs` is near or has passed. */

@@ -1,9 +1,7 @@
-/**
- * The original scheduling functions. A test's fake timers replace the globals, but must not stall replication or
- * second-tier writes.
- */
-const { queueMicrotask, setImmediate } = globalThis;
-const { nextTick } = process;
+import { realTimers } from '@dcache/base';
+
+// The fake timers of a test must not stall replication or second-tier writes.
+const { nextTick, queueMicrotask, setImmediate } = realTimers;
 
 /** Calls `run` in the next turn of the event loop. */
 export function inNextTurn(run: () => void): void {

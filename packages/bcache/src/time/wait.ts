@@ -1,4 +1,4 @@
-import type { Clock } from '@dcache/base';
+import { type Clock, realTimers, startSystemTimer } from '@dcache/base';
 import { isSystemClock } from './waking-clock.js';
 
 /**
@@ -6,9 +6,9 @@ import { isSystemClock } from './waking-clock.js';
  * the timers of `systemClock`, this one keeps the process alive.
  */
 export function startKeepAliveTimer(clock: Clock, delayMs: number, run: () => void): () => void {
-  if (!isSystemClock(clock)) return clock.after(delayMs, run);
-  const timer = setTimeout(run, delayMs);
-  return () => clearTimeout(timer);
+  return isSystemClock(clock)
+    ? startSystemTimer(delayMs, run, /* keepsProcessAlive */ true)
+    : clock.after(delayMs, run);
 }
 
 /**
@@ -71,11 +71,11 @@ export class KeepAlive {
   }
 
   begin(): void {
-    if (this.#isNeeded) this.#timer ??= setInterval(() => {}, maxTimerMs);
+    if (this.#isNeeded) this.#timer ??= realTimers.setInterval(() => {}, maxTimerMs);
   }
 
   end(): void {
-    clearInterval(this.#timer);
+    realTimers.clearInterval(this.#timer);
     this.#timer = undefined;
   }
 }

@@ -1,4 +1,5 @@
 import { setMaxListeners } from 'node:events';
+import { realTimers } from '@dcache/base';
 import type { CallOptions, TracedOptions } from '../connection/call-limit.js';
 import { type CallSpan, startSpan } from '../connection/call-span.js';
 import { cancellationError } from '../connection/link.js';
@@ -75,9 +76,9 @@ export class RunningCalls {
    */
   drain(ms: number): Promise<boolean> {
     return new Promise((resolve) => {
-      const timer = setTimeout(resolve, ms, false);
+      const timer = realTimers.setTimeout(resolve, ms, false);
       this.#onIdle = () => {
-        clearTimeout(timer);
+        realTimers.clearTimeout(timer);
         resolve(true);
       };
       for (const stream of this.#streams) stream.abort();

@@ -1,3 +1,4 @@
+import { realClock } from '@dcache/base';
 import { cacheServiceV1, type ReadLevel, ttlOfMessage, v1ScanRequest } from '@dcache/protocol';
 import type { TracedOptions } from '../connection/call-limit.js';
 import type { Caller } from '../connection/caller.js';
@@ -30,7 +31,7 @@ export async function* scanPages(
   do {
     const limit = caller.limit(options, needsLeader);
     for (;;) {
-      const leftMs = Math.max(1, limit.deadlineMs - performance.now());
+      const leftMs = Math.max(1, limit.deadlineMs - realClock.monotonicMs());
       link ??= await caller.reach({ ...options, timeoutMs: leftMs });
       try {
         const response = await link.call(cacheServiceV1.scan, v1ScanRequest(prefix, cursor, level), limit);
@@ -43,7 +44,7 @@ export async function* scanPages(
         if (!(error instanceof AttemptError)) throw error;
         const { failure } = error;
         const isCursorRejected = failure.error.code === 'bad-argument' && cursor !== '';
-        const shouldStop = options.signal?.aborted || caller.isClosed || limit.deadlineMs - performance.now() < 1;
+        const shouldStop = options.signal?.aborted || caller.isClosed || limit.deadlineMs - realClock.monotonicMs() < 1;
         if (shouldStop || (failure.kind === 'final' && !isCursorRejected))
           throw finalError(failure, 'read', /* mayBeApplied */ false, link.address);
         link = undefined;

@@ -1,4 +1,4 @@
-import { ArgumentError, type Clock, type Known, systemClock } from '@dcache/base';
+import { ArgumentError, type Clock, type Known, realClock } from '@dcache/base';
 import {
   cacheServiceV1,
   fromV1WatchResponse,
@@ -107,7 +107,7 @@ export async function* watchUpdates(
   filter: WatchFilter,
   startPosition: string,
   signal: AbortSignal | undefined,
-  clock: Clock = systemClock,
+  clock: Clock = realClock,
 ): AsyncGenerator<WatchedNews, void, undefined> {
   let position = startPosition;
   let hasStarted = false;

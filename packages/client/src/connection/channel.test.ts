@@ -3,6 +3,7 @@ import { getEventListeners, once } from 'node:events';
 import { createServer as createHttp2Server } from 'node:http2';
 import { type AddressInfo, createServer, type Server, Socket } from 'node:net';
 import { type TestContext, test } from 'node:test';
+import { realClock, realTimers } from '@dcache/base';
 import { requestHeaders } from '@dcache/grpc/client';
 import { turn, until } from '@dcache/testing';
 import { type ConnectError, wantsTls } from '../errors/connect-fault.js';
@@ -112,7 +113,7 @@ test('a pending TCP connection is given up when no call waits for it, because it
   const pending = t.mock.method(Socket.prototype, 'connect', function (this: Socket) {
     return this;
   });
-  const timers = t.mock.method(globalThis, 'setInterval');
+  const timers = t.mock.method(realTimers, 'setInterval');
   const aborting = new AbortController();
   const waiting = channel.connect(Number.POSITIVE_INFINITY, aborting.signal);
   const isDestroyedByCheck = async (): Promise<boolean> => {
@@ -129,7 +130,7 @@ test('a pending TCP connection is given up when no call waits for it, because it
 test('a call whose deadline has passed does not start a TLS probe with a negative timeout', async (t) => {
   const server = createServer((socket) => socket.on('error', () => {}).once('data', () => socket.end()));
   const channel = await channelTo(t, server);
-  const { mock } = t.mock.method(globalThis, 'setTimeout');
+  const { mock } = t.mock.method(realTimers, 'setTimeout');
   for (let hasFailed = false; !hasFailed; ) {
     const { fault } = (await channel.connect(0, undefined).catch((error) => error)) as ConnectError;
     hasFailed = Boolean(fault.isGuess);
@@ -142,7 +143,7 @@ for (const ending of ['is aborted', 'reaches its deadline'])
   test(`a call that ${ending} during the TLS probe does not hide the result from later calls`, async (t) => {
     // Control the clock, so that the channel keeps backing off and no deadline passes before the probe starts.
     let nowMs = 0;
-    t.mock.method(performance, 'now', () => nowMs);
+    t.mock.method(realClock, 'monotonicMs', () => nowMs);
     const firstDeadlineMs = 60_000;
     const aborting = new AbortController();
     const server = createServer((socket) => {

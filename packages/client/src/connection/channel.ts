@@ -1,3 +1,4 @@
+import { realClock, realTimers } from '@dcache/base';
 import { type ClientSession, PingInterval } from '@dcache/grpc/client';
 import {
   ConnectError,
@@ -67,13 +68,13 @@ export class Channel {
   }
 
   /**
-   * Waits for a connection until `deadlineMs`, a `performance.now()` timestamp. Rejects with a `ConnectError`, and does
+   * Waits for a connection until `deadlineMs`, a `realClock` timestamp. Rejects with a `ConnectError`, and does
    * so immediately while backing off after a failure. If the deadline passes or `signal` is aborted, the connection
    * attempt continues in the background so that a later call can use it.
    */
   async connect(deadlineMs: number, signal: AbortSignal | undefined): Promise<ClientSession> {
     if (!this.isClosed && !signal?.aborted) {
-      if (!this.#isDialing && performance.now() >= this.#retryAtMs) this.#dial();
+      if (!this.#isDialing && realClock.monotonicMs() >= this.#retryAtMs) this.#dial();
       if (this.#isDialing) await this.#waitForDial(deadlineMs, signal);
     }
     // Return the session even if the server is already rejecting calls on it. The session reports that error itself.
@@ -109,7 +110,7 @@ export class Channel {
       this.#lastDialError = error;
       this.#backoffMs = Math.min(maxBackoffMs, Math.max(initialBackoffMs, this.#backoffMs * backoffFactor));
       // Add jitter so that clients that lost their server at the same time do not all reconnect together.
-      this.#retryAtMs = performance.now() + this.#backoffMs * (0.8 + 0.4 * Math.random());
+      this.#retryAtMs = realClock.monotonicMs() + this.#backoffMs * (0.8 + 0.4 * Math.random());
     };
     const dialer: Dialer = {
       isAwaited: () => this.#dialWaiters.size > 0,
@@ -126,13 +127,13 @@ export class Channel {
   #waitForDial(deadlineMs: number, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {
-        clearTimeout(timer);
+        realTimers.clearTimeout(timer);
         signal?.removeEventListener('abort', wake);
         this.#dialWaiters.delete(wake);
         resolve();
       };
-      const remainingMs = Math.max(0, Math.ceil(deadlineMs - performance.now()));
-      const timer = setTimeout(wake, Math.min(remainingMs, maxTimerMs));
+      const remainingMs = Math.max(0, Math.ceil(deadlineMs - realClock.monotonicMs()));
+      const timer = realTimers.setTimeout(wake, Math.min(remainingMs, maxTimerMs));
       signal?.addEventListener('abort', wake);
       this.#dialWaiters.add(wake);
     });
@@ -144,7 +145,7 @@ export class Channel {
    */
   async #probeTlsMismatch(deadlineMs: number, signal: AbortSignal | undefined): Promise<ConnectFault | undefined> {
     const { target, tls } = this.#route;
-    const remainingMs = Math.max(0, deadlineMs - performance.now());
+    const remainingMs = Math.max(0, deadlineMs - realClock.monotonicMs());
     const closing = this.#closing.signal;
     if (remainingMs > 0)
       this.#probeResult ??= tls
@@ -154,12 +155,12 @@ export class Channel {
     if (!result) return undefined;
     return new Promise((resolve) => {
       const settle = (fault: ConnectFault | undefined): void => {
-        clearTimeout(timer);
+        realTimers.clearTimeout(timer);
         signal?.removeEventListener('abort', stopWaiting);
         resolve(fault);
       };
       const stopWaiting = (): void => settle(undefined);
-      const timer = setTimeout(stopWaiting, Math.min(remainingMs, maxTimerMs));
+      const timer = realTimers.setTimeout(stopWaiting, Math.min(remainingMs, maxTimerMs));
       signal?.addEventListener('abort', stopWaiting);
       result.then(settle, stopWaiting);
     });

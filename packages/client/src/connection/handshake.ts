@@ -1,6 +1,6 @@
 import { connect, isIP, type Socket } from 'node:net';
 import { checkServerIdentity, type SecureContext, connect as tlsConnect } from 'node:tls';
-import type { Address } from '@dcache/base';
+import { type Address, realTimers } from '@dcache/base';
 import { ClientSession, type PingInterval } from '@dcache/grpc/client';
 import {
   ConnectError,
@@ -107,11 +107,13 @@ function openSocket(address: Address, sharesBuffer: boolean): Socket {
 function waitForConnect(socket: Socket, isAwaited: () => boolean): Promise<void> {
   let timer: NodeJS.Timeout;
   return new Promise<void>((resolve, reject) => {
-    timer = setInterval(() => {
-      if (!isAwaited()) reject(new ConnectError(noAnswer));
-    }, awaitedCheckMs).unref();
+    timer = realTimers
+      .setInterval(() => {
+        if (!isAwaited()) reject(new ConnectError(noAnswer));
+      }, awaitedCheckMs)
+      .unref();
     waitForEvent(socket, 'connect', socketFault).then(resolve, reject);
-  }).finally(() => clearInterval(timer));
+  }).finally(() => realTimers.clearInterval(timer));
 }
 
 /** Waits for a socket event. The error listener stays installed, because an unhandled error would crash the process. */

@@ -1,3 +1,4 @@
+import { realClock } from '@dcache/base';
 import { adminService, grpcIdentity, v1IdentifyRequest, v1StatusRequest } from '@dcache/protocol';
 import { AttemptError, type Link } from './link.js';
 
@@ -38,6 +39,6 @@ export async function identifyWithToken(link: Link): Promise<Identity> {
 }
 
 function newLimit() {
-  const nowMs = performance.now();
+  const nowMs = realClock.monotonicMs();
   return { deadlineMs: nowMs + timeoutMs, connectByMs: nowMs + connectTimeoutMs, signal: undefined };
 }

@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events';
-import { pause, systemClock } from '@dcache/base';
+import { pause, realClock, systemClock } from '@dcache/base';
 import { cacheService, grpcEmpty } from '@dcache/protocol';
 import { ClientError } from '../errors/errors.js';
 import { AttemptError } from './link.js';
@@ -115,7 +115,7 @@ export class OutageDetector {
     const fault = await this.#topology.check(address);
     if (fault) throw fault;
     if (this.#closing.aborted) return;
-    const limit = { deadlineMs: performance.now() + probeTimeoutMs, signal: undefined };
+    const limit = { deadlineMs: realClock.monotonicMs() + probeTimeoutMs, signal: undefined };
     try {
       await this.#topology.link(address).call(cacheService.getServers, grpcEmpty(), limit);
     } catch (error) {

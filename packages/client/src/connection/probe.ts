@@ -1,5 +1,6 @@
 import { connect, type Socket } from 'node:net';
 import { connect as tlsConnect } from 'node:tls';
+import { realTimers } from '@dcache/base';
 
 export interface Target {
   readonly host: string;
@@ -49,13 +50,13 @@ function probe(
 ): Promise<boolean> {
   return new Promise((resolve) => {
     const settle = (result: boolean): void => {
-      clearTimeout(timer);
+      realTimers.clearTimeout(timer);
       signal.removeEventListener('abort', stop);
       socket.destroy();
       resolve(result);
     };
     const stop = (): void => settle(false);
-    const timer = setTimeout(stop, timeoutMs);
+    const timer = realTimers.setTimeout(stop, timeoutMs);
     signal.addEventListener('abort', stop, { once: true });
     const socket = start(settle);
     socket.once('close', stop);

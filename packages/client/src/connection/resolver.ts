@@ -1,5 +1,6 @@
 import dns from 'node:dns';
 import { isIP } from 'node:net';
+import { realTimers } from '@dcache/base';
 
 /** How long to wait for a DNS lookup before trying the previously resolved addresses. */
 const slowLookupMs = 50;
@@ -30,9 +31,9 @@ export class Resolver {
     const isLookupPending = this.#listener !== undefined;
     this.#listener = listener;
     if (isLookupPending) return reportLastAddresses();
-    const timer = setTimeout(reportLastAddresses, slowLookupMs).unref();
+    const timer = realTimers.setTimeout(reportLastAddresses, slowLookupMs).unref();
     dns.lookup(this.#host, { all: true }, (error, addresses) => {
-      clearTimeout(timer);
+      realTimers.clearTimeout(timer);
       if (!error && addresses.length > 0) this.#lastAddresses = alternateFamilies(addresses);
       const latestListener = this.#listener!;
       this.#listener = undefined;

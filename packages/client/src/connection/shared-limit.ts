@@ -1,3 +1,4 @@
+import { realClock, realTimers } from '@dcache/base';
 import { ClientError } from '../errors/errors.js';
 import type { CallLimit } from './call-limit.js';
 import { cancellationError } from './link.js';
@@ -47,10 +48,10 @@ export class SharedLimit {
     // If the deadlines are nearly equal, using the earliest one costs nothing and avoids a timer for each call.
     const endsEarly = isUnavailable || latestDeadlineMs - earliestDeadlineMs < deadlineMarginMs;
     const deadlineMs = endsEarly
-      ? Math.min(latestDeadlineMs, Math.max(earliestDeadlineMs, performance.now() + minAttemptMs))
+      ? Math.min(latestDeadlineMs, Math.max(earliestDeadlineMs, realClock.monotonicMs() + minAttemptMs))
       : latestDeadlineMs;
     // A queued request waits for at most `maxWaitFraction` of its remaining time. The rest is kept for the response.
-    const reservedForResponseMs = (deadlineMs - performance.now()) * (1 - maxWaitFraction);
+    const reservedForResponseMs = (deadlineMs - realClock.monotonicMs()) * (1 - maxWaitFraction);
     this.#giveUpAtMs = deadlineMs - reservedForResponseMs - deadlineMarginMs;
     const span = { metadata: [], onAttempt };
     this.initial = { deadlineMs, timeoutMs, signal: undefined, needsLeader: true, outage, span };
@@ -67,7 +68,7 @@ export class SharedLimit {
 
   /** Whether the request may have stopped waiting, because of an outage or because its `initial` deadline is near. */
   get mayHaveGivenUp(): boolean {
-    return this.initial.outage?.aborted || performance.now() > this.#giveUpAtMs;
+    return this.initial.outage?.aborted || realClock.monotonicMs() > this.#giveUpAtMs;
   }
 
   /**
@@ -76,7 +77,8 @@ export class SharedLimit {
    */
   canResend({ deadlineMs, timeoutMs, outage }: CallLimit): boolean {
     return (
-      !outage?.aborted && deadlineMs - performance.now() > Math.max(deadlineMarginMs, timeoutMs * (1 - maxWaitFraction))
+      !outage?.aborted &&
+      deadlineMs - realClock.monotonicMs() > Math.max(deadlineMarginMs, timeoutMs * (1 - maxWaitFraction))
     );
   }
 
@@ -109,7 +111,10 @@ export class SharedLimit {
       const prefix = this.address ? `${this.address}: ` : '';
       this.#onStop(callIndex, new ClientError('timeout', `${prefix}the request timed out`));
     };
-    const timer = setTimeout(stop, Math.max(0, this.#limits[callIndex]!.deadlineMs - performance.now()));
-    this.#cleanups.push(() => clearTimeout(timer));
+    const timer = realTimers.setTimeout(
+      stop,
+      Math.max(0, this.#limits[callIndex]!.deadlineMs - realClock.monotonicMs()),
+    );
+    this.#cleanups.push(() => realTimers.clearTimeout(timer));
   }
 }

@@ -1,3 +1,4 @@
+import { realClock } from '@dcache/base';
 import { identityDigest, type ServerInfo } from '@dcache/protocol';
 import { ClientError } from '../errors/errors.js';
 import { type Identity, identify, identifyWithToken } from './identity.js';
@@ -22,7 +23,7 @@ interface Discovered {
   identity?: Identity;
   /** The check in progress, which concurrent callers share. */
   checking: Promise<ClientError | undefined> | undefined;
-  /** The `performance.now()` time before which no background check starts. */
+  /** The `realClock` time before which no background check starts. */
   retryAtMs: number;
 }
 
@@ -137,7 +138,7 @@ export class Topology {
     discovered.checking ??= this.#verify(address, discovered).then((fault) => {
       discovered.checking = undefined;
       if (!fault) return undefined;
-      discovered.retryAtMs = performance.now() + reverifyDelayMs;
+      discovered.retryAtMs = realClock.monotonicMs() + reverifyDelayMs;
       this.#retire(address);
       return fault;
     });
@@ -207,7 +208,7 @@ export class Topology {
   #startDueChecks(): void {
     if (!this.#options.discover || !this.#seed?.cluster) return;
     for (const [address, { checking, retryAtMs }] of this.#discovered)
-      if (!checking && !this.mayUse(address) && performance.now() >= retryAtMs) void this.check(address);
+      if (!checking && !this.mayUse(address) && realClock.monotonicMs() >= retryAtMs) void this.check(address);
   }
 
   /** The announced addresses that calls may use. Empty if discovery is disabled. */

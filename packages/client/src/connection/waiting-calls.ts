@@ -1,4 +1,4 @@
-import { QueueMap } from '@dcache/base';
+import { QueueMap, realClock, realTimers } from '@dcache/base';
 import { ClientError } from '../errors/errors.js';
 import { type CallLimit, stopReason } from './call-limit.js';
 
@@ -41,7 +41,7 @@ export class WaitingCalls {
           `too many calls: this client already has ${this.#waiters.size} calls waiting${this.#bytes > 0 ? ` with ${this.#bytes} bytes` : ''}; await some of them first`,
         );
       const settle = (error?: ClientError): void => {
-        clearTimeout(timer);
+        realTimers.clearTimeout(timer);
         signal?.removeEventListener('abort', abort);
         this.#waiters.delete(ticket);
         this.#bytes -= bytes;
@@ -49,9 +49,9 @@ export class WaitingCalls {
         else resolve();
       };
       const abort = (): void => settle(stopReason(limit, this.#closing));
-      const timer = setTimeout(
+      const timer = realTimers.setTimeout(
         () => settle(new ClientError('unavailable', this.#timeoutMessage, { reason: 'no-answer' })),
-        Math.max(0, deadlineMs - performance.now()) * maxWaitFraction,
+        Math.max(0, deadlineMs - realClock.monotonicMs()) * maxWaitFraction,
       );
       signal?.addEventListener('abort', abort, { once: true });
       // All calls share one listener, because adding a listener takes time linear in the number already registered.

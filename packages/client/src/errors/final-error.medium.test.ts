@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { afterEach, test } from 'node:test';
+import { realClock } from '@dcache/base';
 import { freePort, HandClock, until } from '@dcache/testing';
 import { type Behaviour, FakeServer } from '#test/fake-server.js';
 import { Client } from '../client.js';
@@ -75,7 +76,7 @@ for (const [behaviour, expected] of table)
   test(`if a server always does "${behaviour}", every call ends with a correct error code`, async (t) => {
     // Only a timer ends a silent call. For the others, time stands still, and the timeout passes while the server has the third attempt.
     const clock = new HandClock();
-    if (behaviour !== 'silence') t.mock.method(performance, 'now', () => clock.monotonicMs());
+    if (behaviour !== 'silence') t.mock.method(realClock, 'monotonicMs', () => clock.monotonicMs());
     const timeoutMs = behaviour === 'silence' ? 700 : 60_000;
     for (const call of names) {
       const { server, client } = await prepare(call);

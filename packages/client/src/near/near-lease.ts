@@ -1,4 +1,4 @@
-import { type Clock, systemClock } from '@dcache/base';
+import { type Clock, realClock } from '@dcache/base';
 import {
   cacheServiceV1,
   type EntryView,
@@ -32,7 +32,7 @@ export class NearLease {
   /** The id that the leader assigned to this cache, or 0 while disconnected. */
   #cacheId = 0;
 
-  constructor(servers: Servers, clock: Clock = systemClock) {
+  constructor(servers: Servers, clock: Clock = realClock) {
     this.#servers = servers;
     this.#clock = clock;
   }

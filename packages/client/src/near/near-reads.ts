@@ -1,4 +1,4 @@
-import { type Clock, systemClock } from '@dcache/base';
+import { type Clock, realClock } from '@dcache/base';
 import type { EntryView } from '@dcache/protocol';
 import { watchUpdates } from '../calls/watch.js';
 import type { CallLimit } from '../connection/call-limit.js';
@@ -17,7 +17,7 @@ export class NearReads {
   readonly near: NearCache;
   readonly #lease: NearLease | undefined;
 
-  constructor(options: NearOptions, caller: Servers, clock: Clock = systemClock) {
+  constructor(options: NearOptions, caller: Servers, clock: Clock = realClock) {
     const filter = { prefix: toBytes('near.prefix', options.prefix ?? '') };
     const lease = options.level === 'lease' ? new NearLease(caller, clock) : undefined;
     const follow = (near: NearCache, signal: AbortSignal): Promise<void> =>

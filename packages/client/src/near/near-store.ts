@@ -5,7 +5,7 @@ import { QueueMap } from '@dcache/base';
 export interface NearEntry {
   readonly value: Uint8Array;
   readonly revision: number;
-  /** The expiry time on the `performance.now()` clock, or Infinity if the entry never expires. */
+  /** The expiry time on `realClock`, or Infinity if the entry never expires. */
   readonly expiresAtMs: number;
   /** Whether the entry was read since the last eviction check. Reads are sampled, so not every read sets this. */
   isUsed: boolean;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { utf8 } from '@dcache/base';
+import { type TestContext, test } from 'node:test';
+import { realClock, utf8 } from '@dcache/base';
 import type { EntryView, WatchedChange, WatchedNews } from '@dcache/protocol';
 import { HandClock, turn, until } from '@dcache/testing';
 import { NearCache, now, type ReadResult } from './near.js';
@@ -135,10 +135,16 @@ test('a client does not read cached values that it is writing, nor values from b
   told.near.stop();
 });
 
+function advanceRealClock({ mock }: TestContext, aheadMs: () => number): void {
+  for (const name of ['monotonicMs', 'wallMs'] as const) {
+    const now = realClock[name];
+    mock.method(realClock, name, () => now() + aheadMs());
+  }
+}
+
 test('if Date is replaced and does not advance, an old value does not look fresh', async (context) => {
   let aheadMs = 0;
-  const now = performance.now.bind(performance);
-  context.mock.method(performance, 'now', () => now() + aheadMs);
+  advanceRealClock(context, () => aheadMs);
   const frozenMs = Date.now();
   context.mock.method(Date, 'now', () => frozenMs);
   const told = await new Told().begin();
@@ -152,10 +158,7 @@ test('if Date is replaced and does not advance, an old value does not look fresh
 
 test('there are no hits if the server is silent, the watch is lost or the cache has ended', async (context) => {
   let aheadMs = 0;
-  for (const clock of [performance, Date]) {
-    const now = clock.now.bind(clock);
-    context.mock.method(clock, 'now', () => now() + aheadMs);
-  }
+  advanceRealClock(context, () => aheadMs);
   const told = await new Told().begin();
   await told.read('a', 1);
   await told.read('short', 1, 60_000);

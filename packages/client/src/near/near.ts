@@ -1,4 +1,4 @@
-import { type Clock, pause, systemClock } from '@dcache/base';
+import { type Clock, pause, realClock, realTimers } from '@dcache/base';
 import type { EntryView } from '@dcache/protocol';
 import type { Bytes } from '../options/argument.js';
 import type { NearOptions } from '../options/options.js';
@@ -18,7 +18,7 @@ export interface ClockReading {
   readonly wallMs: number;
 }
 
-export function now(clock: Clock = systemClock): ClockReading {
+export function now(clock: Clock = realClock): ClockReading {
   return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
 }
 
@@ -70,7 +70,7 @@ export class NearCache {
   constructor(
     { maxBytes, prefix = '', level = 'local' }: NearOptions,
     follow: (near: NearCache, signal: AbortSignal) => Promise<void>,
-    clock: Clock = systemClock,
+    clock: Clock = realClock,
   ) {
     this.#clock = clock;
     this.#prefix = prefix;
@@ -206,8 +206,7 @@ export class NearCache {
     }
     // Use the wall clock, because the monotonic clock may have stopped while the machine was suspended.
     const wallMs = this.#clock.wallMs();
-    const hasFakeTimers = Date.now !== systemNow;
-    if (wallMs !== this.#checkedAtWallMs || hasFakeTimers) return this.#checkFreshness(wallMs);
+    if (wallMs !== this.#checkedAtWallMs) return this.#checkFreshness(wallMs);
     if (this.#isLocal) this.#skipClockChecks();
     return true;
   }
@@ -217,7 +216,7 @@ export class NearCache {
     this.#uncheckedHitsLeft = hitsPerClockCheck - 1;
     if (this.#isHitResetScheduled) return;
     this.#isHitResetScheduled = true;
-    setImmediate(() => {
+    realTimers.setImmediate(() => {
       this.#isHitResetScheduled = false;
       this.#uncheckedHitsLeft = 0;
     });
@@ -273,14 +272,6 @@ export class NearCache {
     this.forgetAll();
   }
 }
-
-/**
- * The native `Date.now`, or undefined if it was replaced before this file was loaded. Fake timers can freeze
- * `Date.now`, in which case an unchanged reading does not prove that no time has passed.
- */
-const systemNow: typeof Date.now | undefined = /\[native code\]/.test(Function.prototype.toString.call(Date.now))
-  ? Date.now
-  : undefined;
 
 function toNearEntry(
   { value: received, revision, ttlMs }: EntryView,

@@ -1,3 +1,4 @@
+import { realClock } from '@dcache/base';
 import { type BatchMethod, type BatchOutcome, cacheServiceV1, v1BatchCall, v1BatchRequest } from '@dcache/protocol';
 import { stopReason } from '../connection/call-limit.js';
 import type { Caller } from '../connection/caller.js';
@@ -5,6 +6,7 @@ import { SharedLimit } from '../connection/shared-limit.js';
 import { batchedError, ClientError, isTransportLimit } from '../errors/errors.js';
 import { unknownOutcome } from '../errors/final-error.js';
 import type { QueuedCall } from './call.js';
+import { SharedReads } from './shared-reads.js';
 import type { Writer } from './writer.js';
 
 /** How long to stop batching after a server rejects a batch as unsupported. */
@@ -31,11 +33,11 @@ export class BatchSender {
   }
 
   get isSupported(): boolean {
-    return performance.now() >= this.#unsupportedUntilMs;
+    return realClock.monotonicMs() >= this.#unsupportedUntilMs;
   }
 
   get maxBytes(): number {
-    return performance.now() < this.#reducedUntilMs ? reducedBatchBytes : maxBatchBytes;
+    return realClock.monotonicMs() < this.#reducedUntilMs ? reducedBatchBytes : maxBatchBytes;
   }
 
   /** Returns the calls that had no effect and must be queued again, and settles all others. Never rejects. */
@@ -54,9 +56,9 @@ export class BatchSender {
       outcomes = await this.#request(members, sharedLimit);
     } catch (thrown) {
       const error = thrown as ClientError;
-      if (isTransportLimit(error)) this.#reducedUntilMs = performance.now() + reducedSizePeriodMs;
+      if (isTransportLimit(error)) this.#reducedUntilMs = realClock.monotonicMs() + reducedSizePeriodMs;
       if (error.code === 'unsupported' && unsettled.size > 0)
-        this.#unsupportedUntilMs = performance.now() + unsupportedBackoffMs;
+        this.#unsupportedUntilMs = realClock.monotonicMs() + unsupportedBackoffMs;
       if (error.code !== 'unknown-outcome') {
         for (const member of unsettled)
           if (!this.#prepareRequeue(member, members.length, error, sharedLimit)) fail(member, error);
@@ -83,8 +85,9 @@ export class BatchSender {
   }
 
   /** Sends the request, and returns one outcome per call. */
-  async #request(members: readonly QueuedCall[], sharedLimit: SharedLimit): Promise<BatchOutcome[]> {
-    const calls = members.map(({ call }) => call);
+  async #request(members: readonly QueuedCall[], sharedLimit: SharedLimit): Promise<readonly BatchOutcome[]> {
+    const sharedReads = new SharedReads(members.map(({ call }) => call));
+    const calls = sharedReads.sentCalls;
     const parts = calls.map((call) =>
       v1BatchCall(call.method as BatchMethod, call.toRequest(), call.limit.span?.metadata),
     );
@@ -101,7 +104,7 @@ export class BatchSender {
     const outcomes = results.map(({ response }) => response);
     const matches = ({ case: name }: BatchOutcome, at: number): boolean =>
       name ? name === 'error' || name === calls[at]!.method : !calls[at]!.isWrite;
-    if (outcomes.length === calls.length && outcomes.every(matches)) return outcomes;
+    if (outcomes.length === calls.length && outcomes.every(matches)) return sharedReads.distribute(outcomes);
     throw unknownOutcome(new Error(`${sharedLimit.address}: the response does not match the batch`), 'stamped');
   }
 

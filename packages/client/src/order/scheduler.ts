@@ -1,3 +1,4 @@
+import { realTimers } from '@dcache/base';
 import { maxBatchCalls } from '@dcache/protocol';
 import type { CallLimit } from '../connection/call-limit.js';
 import { WaitingCalls } from '../connection/waiting-calls.js';
@@ -76,7 +77,7 @@ export class Scheduler {
 
   #markReady(position: Position): void {
     this.#readyPositions.push(position);
-    this.#scheduledFlush ??= setImmediate(this.#flush);
+    this.#scheduledFlush ??= realTimers.setImmediate(this.#flush);
   }
 
   /** Groups the ready calls into batches, and sends them. */
@@ -129,7 +130,7 @@ export class Scheduler {
     for (const [position, queued] of calls)
       if (unsettled.has(queued)) this.#enqueue(position, queued);
       else this.#finishedPositions.push(position);
-    this.#scheduledFlush ??= setImmediate(this.#flush);
+    this.#scheduledFlush ??= realTimers.setImmediate(this.#flush);
   }
 
   #sendAlone<Result>(position: Position, call: Call<Result>): Promise<Result> {

@@ -1,12 +1,11 @@
 import type { MessagePort } from 'node:worker_threads';
-import type { Clock } from '@dcache/base';
+import { type Clock, realClock } from '@dcache/base';
 import { type ApplicationRead, applicationReads } from '@dcache/redis/thread';
 import type { ToApplication, ToNode } from 'dcache/embedding/application';
 import type { Acceleration } from './accelerated-client.js';
 import { ApplicationCache } from './application-cache.js';
 import { accelerateIoredis, isIoredis } from './ioredis.js';
 import { accelerateNodeRedis, isNodeRedis } from './node-redis.js';
-import { realClock } from './real-clock.js';
 
 /**
  * Lets Redis clients serve cache reads in the application's thread, directly from the embedded node's store
@@ -18,7 +17,7 @@ export class Accelerator implements Acceleration {
   cache: ApplicationCache | undefined;
   readonly #nodePort: MessagePort;
   readonly #warn: (message: string) => void;
-  readonly clock: Pick<Clock, 'monotonicMs' | 'wallMs'> = realClock();
+  readonly clock: Pick<Clock, 'monotonicMs' | 'wallMs'> = realClock;
   readonly #clients = new WeakSet<object>();
   readonly #warnedReasons = new Set<string>();
 

@@ -292,17 +292,6 @@ test('calls on a lost connection do not touch its socket', async () => {
   assert.equal(server.isReferenced, true);
 });
 
-test('deadlines work after a test has removed its fake timers', async (t) => {
-  const server = await connected();
-  t.mock.method(globalThis, 'setTimeout');
-  t.mock.method(server.clock, 'after', () => () => {});
-  void server.call({ deadlineMs: server.clock.monotonicMs() + 100 });
-  t.mock.restoreAll();
-  void server.call({ deadlineMs: server.clock.monotonicMs() + 200 });
-  server.clock.pass(200);
-  assert.equal(server.session.connection.size, 0);
-});
-
 test('after too_many_pings, the next connection waits twice as long before a PING', async () => {
   const pingInterval = new PingInterval();
   for (const [silenceMs, reason] of [
@@ -329,4 +318,17 @@ test('a deadline in the past sets no negative timer, about which Node.js would w
   const { mock } = t.mock.method(server.clock, 'after');
   void server.call({ deadlineMs: server.clock.monotonicMs() - 10 });
   assert.equal(Math.min(...mock.calls.map((call) => call.arguments[0])), 0);
+});
+
+test('the former names of two methods still work', async (t) => {
+  const { session } = await connected();
+  const call = {} as never;
+  for (const [former, current] of [
+    ['waitsForDrain', 'waitForDrainIfFull'],
+    ['callOver', 'onCallEnd'],
+  ] as const) {
+    const { mock } = t.mock.method(session, current, () => false);
+    session[former](call);
+    assert.equal(mock.calls[0]!.arguments[0], call);
+  }
 });

@@ -1,10 +1,12 @@
-// The server for tests under the fake timers that Jest and Vitest use. Run by scripts/interop/interop-embedded.mjs.
+// The package with the fake timers of node:test, and with Sinon's, which Jest and Vitest use.
+// Run by scripts/interop/interop-embedded.mjs.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createRequire } from 'node:module';
 import { connect } from 'node:net';
-import { test } from 'node:test';
+import { mock, test } from 'node:test';
 import FakeTimers from '@sinonjs/fake-timers';
+import cases from './cases.cjs';
 
 const toFake = [
   ...['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'setImmediate', 'clearImmediate'],
@@ -39,3 +41,20 @@ for (const [name, load] of Object.entries(loaders))
       clock.uninstall();
     }
   });
+
+let sinonClock;
+const libraries = {
+  Sinon: {
+    install: () => (sinonClock = FakeTimers.install({ now: Date.now(), toFake })),
+    advance: (ms) => sinonClock.tick(ms),
+    remove: () => sinonClock.uninstall(),
+  },
+  'node:test': {
+    install: () => mock.timers.enable(),
+    advance: (ms) => mock.timers.tick(ms),
+    remove: () => mock.timers.reset(),
+  },
+};
+
+for (const [library, timers] of Object.entries(libraries))
+  for (const [name, run] of cases) test(`${library}: ${name}`, () => run((entry) => import(entry), timers));
