@@ -78,20 +78,24 @@ tests:
             exp_annotations:
               summary: The cache dcache is full and evicts collections without a TTL, such as queues.
               runbook: docs/operations.md#eviction
-  # Gossip remembers a crashed member of both clusters, and only one has got a replacement.
+  # Three clusters have lost a member. One has got a replacement, and one has no fault tolerance left.
   - interval: 1m
     input_series:
-      - { series: 'raft_voters{job="replaced"}', values: '3x30 2 3x20' }
-      - { series: 'raft_voters{job="shrunk"}', values: '3x30 2x20' }
-      - { series: 'serf_members{job="replaced", status="failed"}', values: '0x30 1x20' }
-      - { series: 'serf_members{job="shrunk", status="failed"}', values: '0x30 1x20' }
+      - { series: 'dcache_lost_members{job="replaced"}', values: '0x10 1x20 0x600' }
+      - { series: 'dcache_tolerated_failures{job="replaced"}', values: '1x10 0x20 1x600' }
+      - { series: 'dcache_lost_members{job="shrunk"}', values: '0x10 1x600' }
+      - { series: 'dcache_tolerated_failures{job="shrunk"}', values: '1x10 0x600' }
+      - { series: 'dcache_lost_members{job="large"}', values: '0x10 1x600' }
+      - { series: 'dcache_tolerated_failures{job="large"}', values: '2x10 1x600' }
       - { series: 'raft_leader_changes_total{job="replaced"}', values: '0x35 6x20' }
-      - { series: 'raft_timeout_elections_total{job="flapping"}', values: '0+1x50' }
+      - { series: 'raft_timeout_elections_total{job="flapping"}', values: '0+1x600' }
     promql_expr_test:
       - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
-        eval_time: 40m
+        eval_time: 8h
         exp_samples:
           - { labels: '{alertname="DcacheMemberNotReplaced", job="shrunk"}', value: 1 }
+          - { labels: '{alertname="DcacheOneFailureFromLoss", job="shrunk"}', value: 1 }
+          - { labels: '{alertname="DcacheMemberNotReplaced", job="large"}', value: 1 }
           - { labels: '{alertname="DcacheFrequentElections", job="flapping"}', value: 1 }
   # Only the leader's assessment counts.
   - interval: 1m

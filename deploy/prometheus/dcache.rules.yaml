@@ -73,17 +73,19 @@ groups:
           summary: '{{ $value }} voters of {{ $labels.job }} are not responding. They will be removed after --remove-failed-after.'
           runbook: docs/runbooks/members.md
       - alert: DcacheMemberNotReplaced
-        expr: >-
-          max by (job) (raft_voters) < quantile_over_time(0.5, max by (job) (raft_voters)[6h:1m])
-          and max by (job) (serf_members{status="failed"}) > 0
+        # Every node reports this, so a change of leader does not interrupt the alert.
+        expr: max by (job) (dcache_lost_members) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.job }} has removed a failed member, and has fewer voters than usual.'
-          runbook: docs/runbooks/members.md
+          summary: '{{ $labels.job }} has removed a failed member, and no node has replaced it.'
+          runbook: docs/runbooks/members.md#a-lost-node
       - alert: DcacheOneFailureFromLoss
         # A healthy cluster that is too small to survive a failure needs no repair.
-        expr: max by (job) (dcache_tolerated_failures == 0 and dcache_unhealthy_members > 0 and raft_voters > 1 and raft_is_leader == 1)
+        # A lost member counts on every node, so that a change of leader does not interrupt the alert.
+        expr: >-
+          max by (job) (dcache_tolerated_failures == 0 and dcache_unhealthy_members > 0 and raft_voters > 1 and raft_is_leader == 1)
+          or (max by (job) (dcache_tolerated_failures) == 0 and max by (job) (dcache_lost_members) > 0)
         for: 5m
         labels: { severity: critical }
         annotations:

@@ -121,7 +121,7 @@ test('in memory, the survivor reports that the other nodes have restarted withou
     await Promise.all([first.kill(), second.kill()]);
     for (const node of [first, second]) node.start('--join', third.serfAddress);
     await eventually('the survivor says it', () => lost.test(third.output));
-    assert.match(third.output, /save this node's data before you stop it; .*Lost quorum.* --lost-majority=wait keeps/);
+    assert.match(third.output, /Do not stop this node, .*lost-quorum\.md.* --lost-majority=wait keeps/);
   } finally {
     await cluster.destroy();
   }

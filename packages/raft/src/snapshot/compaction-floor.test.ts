@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { Network } from '#test/network.js';
-import { compactionFloor } from './compactor.js';
+import { compactionFloor } from './compaction-floor.js';
 
 test('a lagging follower keeps its entries while it is silent, until it needs a snapshot anyway', () => {
   const network = new Network([1, 2, 3], { checkQuorum: true });

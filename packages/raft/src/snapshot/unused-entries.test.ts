@@ -4,7 +4,7 @@ import { isLent, lendBuffer, tie } from '@dcache/base';
 import { EntryType, Role } from '../core/message.js';
 import type { Status } from '../core/ready.js';
 import { MemoryStorage } from '../log/storage.js';
-import { unusedEntries } from './compactor.js';
+import { unusedEntries } from './compaction-floor.js';
 
 /** The indexes whose buffers are returned when the first five of six entries are removed. */
 function returned(role: Role, matches: readonly number[], changedIndex: number): readonly number[] {

@@ -250,7 +250,9 @@ export class Admin implements AdminHandler {
         `${name} is alive at ${gossipMember.rpcAddr}; send the leave request to that node`,
       );
     if (id !== undefined) await membership.remove(id, 'client');
-    if (hasFailed) await this.#gossip.forceLeave(name);
+    lostNodes.forget(name);
+    // Other nodes may have seen a failure that happened before this node started.
+    if (hasFailed || !gossipMember) await this.#gossip.forceLeave(name);
     this.#context.logger.info({ id: name }, "removed a member at a client's request");
   }
 

@@ -1,7 +1,7 @@
 import type { Logger } from '@dcache/base';
 
-/** The fields of Raft's log lines that contain one or more Raft IDs. */
-const memberFields: ReadonlySet<string> = new Set(['to', 'from', 'leader', 'full', 'silent']);
+/** The fields of log lines that contain one or more Raft IDs. */
+const memberFields: ReadonlySet<string> = new Set(['to', 'from', 'peer', 'leader', 'full', 'silent']);
 
 /** Returns a logger that replaces members' Raft IDs with their names. */
 export function withMemberNames(logger: Logger, nameOf: (id: number) => string | undefined): Logger {

@@ -4,6 +4,7 @@ import { Peers } from '../peers/peers.js';
 import type { InputGuard } from '../security/input-guard.js';
 import type { Security } from '../security/security.js';
 import type { Group } from './group.js';
+import { withMemberNames } from './member-names.js';
 import { handlePeerFrame } from './peer-frames.js';
 
 /** Creates the connections to the other nodes, which report to the group and verify identities. */
@@ -11,10 +12,11 @@ export function createPeers(
   group: Group,
   localNode: LocalNode,
   security: Security,
-  { guard, clock, logger }: { readonly guard: InputGuard; readonly clock: Clock; readonly logger: Logger },
+  { guard, clock, logger: nodeLogger }: { readonly guard: InputGuard; readonly clock: Clock; readonly logger: Logger },
 ): Peers {
   // Defined only if peers authenticate by proving that they know a client token.
   const tokens = security.provesPeersByToken ? security.tokens : undefined;
+  const logger = withMemberNames(nodeLogger, (id) => group.nameOf(id));
   return new Peers({
     identity: () => ({ ...group.identity(), gossipPort: localNode.mergePort }),
     addressOf: (id) => addressOf(group, id),

@@ -32,6 +32,7 @@ function assessed(last: Partial<MemberFacts>, cluster: Partial<ClusterFacts> = {
     members,
     isCommitStalled: false,
     isOutOfSpace: false,
+    isMemoryFull: false,
     hasQuorum: true,
     hasDisks: true,
     rejection: undefined,
@@ -111,4 +112,21 @@ test('a restarted member is no longer stalled as soon as it stores an entry', ()
   const watch = new StallWatch(1);
   for (const target of [8, 9]) watch.observe([[2, 5]], target);
   assert.deepEqual([watch.isStalled(2, 5), watch.isStalled(2, 6)], [true, false]);
+});
+
+test('a cache that rejects writes at its memory limit has a warning, but no outage', () => {
+  const { warnings, outage, toleratedFailures } = assessed({}, { isMemoryFull: true });
+  assert.match(warnings.join(), /^the cache is full/);
+  assert.deepEqual([outage, toleratedFailures], [undefined, 1]);
+});
+
+test('a report carries the list of failed nodes after the parts that earlier versions read', () => {
+  const down = { version: 3, nodes: [{ name: 'n3', isReplaced: true }] };
+  for (const assessment of [undefined, assessed({})]) {
+    const report = { heard: [2], backup, isStuck: false, assessment, appliedIndex: assessment && 7 };
+    const bytes = encodeReport({ ...report, down });
+    const earlierBytes = encodeReport(report);
+    assert.deepEqual(decodeReport(bytes), { ...report, down });
+    assert.deepEqual(bytes.subarray(1, earlierBytes.length), earlierBytes.subarray(1));
+  }
 });

@@ -29,12 +29,17 @@ export interface ClusterFacts
   readonly hasDisks: boolean;
   /** Whether the leader has connections to a majority of the voters. */
   readonly hasQuorum: boolean;
+  /** Whether writes are rejected because of the memory limit. See `MemoryWatch`. */
+  readonly isMemoryFull: boolean;
   /** The reason, if the leader is rejecting writes because of the backup. */
   readonly rejection: string | undefined;
 }
 
 /** Caps the warnings, because in a large cluster a single fault can cause one for each member. */
 const maxWarnings = 10;
+
+const memoryFullWarning =
+  'the cache is full and may not evict its keys, so it rejects new data; delete keys or raise the memory limit';
 
 /**
  * Decides whether the cluster needs an operator. `dcache-client status`, the web UI and the metrics show the result.
@@ -56,7 +61,8 @@ export function assessCluster(facts: ClusterFacts): Assessment {
   });
   const connectedVoters = confState.voters.map(memberOf).filter(({ isAlive, isConnected }) => isAlive && isConnected);
   const problems = new Map<number, MemberProblem>();
-  const warnings: string[] = [];
+  // This is not an outage, because deletions and writes that add no data still succeed.
+  const warnings = facts.isMemoryFull ? [memoryFullWarning] : [];
   for (const member of members) {
     const [problem, warning] = problemOf(member, facts.hasDisks) ?? [];
     if (problem) problems.set(member.id, problem);

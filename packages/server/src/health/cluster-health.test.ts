@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { timeoutScale } from '@dcache/base';
 import { HandClock } from '@dcache/testing';
+import { DownList } from '../members/down-list.js';
 import { healthLevel } from '../peers/forwarder.js';
 import { ClusterHealth, type ClusterHealthOptions } from './cluster-health.js';
 import { encodeReport } from './health-report.js';
@@ -42,6 +43,8 @@ function member(id: 1 | 2) {
     nameOf: String,
     backup: () => undefined,
     volume: () => ({ isFull: false, maxBytes: Number.POSITIVE_INFINITY }),
+    memory: () => ({ keptBytes: 0, maxBytes: 1, refusals: 0 }),
+    lostNodes: { down: new DownList(() => 'c'), receive() {}, poll() {} },
     clock,
   });
   health.start();

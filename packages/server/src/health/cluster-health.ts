@@ -3,11 +3,13 @@ import type { MemberProgress, RaftStatus } from '@dcache/raft';
 import type { RaftReplicatedLog } from '../log/replicated-log.js';
 import type { VolumeGate } from '../log/volume-gate.js';
 import { announcementOf, type PoolMember } from '../members/announcement.js';
+import type { LostNodes } from '../members/lost-nodes.js';
 import { ForwardFrame, healthLevel } from '../peers/forwarder.js';
 import type { Peers } from '../peers/peers.js';
 import { assessCluster, type MemberFacts } from './assessment.js';
 import { type Assessment, type BackupHealth, decodeReport, encodeReport, type HealthReport } from './health-report.js';
 import { LagWatch } from './lag-watch.js';
+import { type MemoryUsage, MemoryWatch } from './memory-watch.js';
 import { NodeHealth } from './node-health.js';
 import { StallWatch } from './stall-watch.js';
 
@@ -35,6 +37,8 @@ export interface ClusterHealthOptions {
   /** Returns undefined if there is no backup. `rejection` is set while the backup is blocking writes. */
   readonly backup: () => { readonly health: BackupHealth; readonly rejection: string | undefined } | undefined;
   readonly volume: () => Pick<VolumeGate, 'isFull' | 'maxBytes'>;
+  readonly memory: () => MemoryUsage;
+  readonly lostNodes: Pick<LostNodes, 'down' | 'receive' | 'poll'>;
   readonly hasDisks: boolean;
   readonly clock: Clock;
 }
@@ -62,6 +66,7 @@ export class ClusterHealth {
   readonly #stalls = new StallWatch(maxMissedIntervals);
   /** Detects a leader whose commit index is not keeping up with its log. */
   readonly #commits = new LagWatch(maxMissedIntervals);
+  readonly #memory: MemoryWatch;
   /** The members with a large message transfer, in either direction, that has advanced during this interval. */
   readonly #transferringIds = new Set<number>();
   /** The applied index, sampled once per interval so that the report does not change with every write. */
@@ -70,6 +75,7 @@ export class ClusterHealth {
 
   constructor(options: ClusterHealthOptions) {
     this.#options = options;
+    this.#memory = new MemoryWatch(options.clock);
     this.node = new NodeHealth(() => options.log.status(), maxMissedIntervals);
   }
 
@@ -97,7 +103,9 @@ export class ClusterHealth {
     const lastReceived = this.#receivedReports.get(from);
     if (lastReceived && equalBytes(lastReceived.bytes, payload)) lastReceived.age = 0;
     else {
-      this.#receivedReports.set(from, { report: decodeReport(payload), bytes: new Uint8Array(payload), age: 0 });
+      const report = decodeReport(payload);
+      this.#receivedReports.set(from, { report, bytes: new Uint8Array(payload), age: 0 });
+      this.#options.lostNodes.receive(from, report.down, /* isFromLeader */ report.assessment !== undefined);
       this.update();
     }
   }
@@ -133,7 +141,10 @@ export class ClusterHealth {
 
   /** Runs once per interval. Samples the members' progress, drops outdated reports, and sends this node's report. */
   #tick(): void {
-    const { log } = this.#options;
+    const { log, lostNodes, memory } = this.#options;
+    lostNodes.poll();
+    // A follower samples the memory too, so that it knows about earlier rejections when it becomes the leader.
+    this.#memory.checkFull(memory());
     const { progress, commitIndex, appliedIndex, lastIndex } = log.status();
     this.#appliedIndex = appliedIndex;
     this.node.observe(this.#reportOf(log.leader()));
@@ -160,7 +171,7 @@ export class ClusterHealth {
   #sendReport(shouldSendTo: (id: number) => boolean): void {
     const isRunning = this.#stopTimer !== undefined;
     if (!isRunning) return;
-    const { log, links, backup } = this.#options;
+    const { log, links, backup, lostNodes } = this.#options;
     const status = log.status();
     const voters = votersOf(status);
     // The leader reports to all members, another voter to all voters, and a learner only to the leader.
@@ -174,6 +185,7 @@ export class ClusterHealth {
       isStuck: this.node.checkStuck() !== undefined,
       appliedIndex: this.#appliedIndex,
       assessment: log.isLeader ? this.#assess(status) : undefined,
+      down: lostNodes.down.record,
     });
     const liveMembers = this.#liveMembers();
     for (const id of receivers) {
@@ -236,6 +248,7 @@ export class ClusterHealth {
       isOutOfSpace: isLogFull || isVolumeFull,
       hasDisks: this.#options.hasDisks,
       hasQuorum: !log.isLeader || this.#checkQuorum(status),
+      isMemoryFull: this.#memory.checkFull(this.#options.memory()),
       rejection,
     });
   }

@@ -1,18 +1,20 @@
 import { ByteReader, ByteWriter } from '@dcache/base';
+import type { DownRecord } from '../members/down-list.js';
 
 /*
  * The health report that members exchange:
  *
- *   report      flags:u8 | count:varint | { heard:u64 }* | backupProblem:text | [ assessment ] | [ extension ]
+ *   report      flags:u8 | count:varint | { heard:u64 }* | backupProblem:text | [ assessment ] | [ extension ] | [ down ]
  *   assessment  toleratedFailures:varint | isCommitStalled:u8 | outage:text | count:varint | { warning:text }*
  *   extension   appliedIndex:varint | diskOutage:text | count:varint | { member:u64 | problem:text }*
+ *   down        version:varint | count:varint | { name:text | isReplaced:u8 }*
  *
  * `Flag` defines the bits of `flags`. An empty text stands for undefined. Later versions may append fields.
  *
  * Version 0.10.0 has no extension. Its nodes become unready at any `outage`, so full disks have their own field.
  */
 
-const Flag = { canVote: 1, reachesStore: 2, hasAssessment: 4, hasExtension: 8, isStuck: 16 } as const;
+const Flag = { canVote: 1, reachesStore: 2, hasAssessment: 4, hasExtension: 8, isStuck: 16, hasDown: 32 } as const;
 
 /** What a node knows about its own access to the backup. */
 export interface BackupHealth {
@@ -57,14 +59,18 @@ export interface HealthReport {
   /** Only the leader sends `assessment` and `appliedIndex`. */
   readonly assessment: Assessment | undefined;
   readonly appliedIndex: number | undefined;
+  /** The sender's copy of the `DownList`. Versions before 0.12.0 do not send it. */
+  readonly down?: DownRecord;
 }
 
-export function encodeReport({ heard, backup, isStuck, assessment, appliedIndex = 0 }: HealthReport): Uint8Array {
+export function encodeReport(report: HealthReport): Uint8Array {
+  const { heard, backup, isStuck, assessment, appliedIndex = 0, down } = report;
   const flags =
     (backup.canVote ? Flag.canVote : 0) |
     (backup.reachesStore ? Flag.reachesStore : 0) |
     (assessment ? Flag.hasAssessment | Flag.hasExtension : 0) |
-    (isStuck ? Flag.isStuck : 0);
+    (isStuck ? Flag.isStuck : 0) |
+    (down ? Flag.hasDown : 0);
   const writer = new ByteWriter(64).u8(flags).varint(heard.length);
   for (const id of heard) writer.u64(id);
   writer.text(backup.problem ?? '');
@@ -77,14 +83,18 @@ export function encodeReport({ heard, backup, isStuck, assessment, appliedIndex 
     writer.varint(problems.size);
     for (const [id, problem] of problems) writer.u64(id).text(problem);
   }
+  if (down) {
+    writer.varint(down.version).varint(down.nodes.length);
+    for (const { name, isReplaced } of down.nodes) writer.text(name).u8(Number(isReplaced));
+  }
   return writer.copy();
 }
 
-/** Decodes a report, with or without the extension. Throws a `BytesError` if it is malformed. */
+/** Decodes a report, with or without its optional parts. Throws a `BytesError` if it is malformed. */
 export function decodeReport(bytes: Uint8Array): HealthReport {
   const reader = new ByteReader(bytes);
   const flags = reader.u8();
-  const report: HealthReport = {
+  let report: HealthReport = {
     heard: reader.many(() => reader.u64()),
     backup: {
       canVote: (flags & Flag.canVote) !== 0,
@@ -95,8 +105,16 @@ export function decodeReport(bytes: Uint8Array): HealthReport {
     assessment: (flags & Flag.hasAssessment) === 0 ? undefined : readAssessment(reader),
     appliedIndex: undefined,
   };
-  if (!report.assessment || (flags & Flag.hasExtension) === 0) return report;
-  return { ...report, appliedIndex: reader.varint(), assessment: readExtension(reader, report.assessment) };
+  if (report.assessment && (flags & Flag.hasExtension) !== 0)
+    report = { ...report, appliedIndex: reader.varint(), assessment: readExtension(reader, report.assessment) };
+  return (flags & Flag.hasDown) === 0 ? report : { ...report, down: readDown(reader) };
+}
+
+function readDown(reader: ByteReader): DownRecord {
+  return {
+    version: reader.varint(),
+    nodes: reader.many(() => ({ name: reader.text(), isReplaced: reader.u8() !== 0 })),
+  };
 }
 
 function readAssessment(reader: ByteReader): Assessment {

@@ -12,6 +12,15 @@ export interface TextFile {
   replace(text: string): Promise<void>;
 }
 
+/** Returns a file in the data directory, or undefined for an in-memory node, which has no such directory. */
+export function textFileIn(dataDir: string, name: string): TextFile | undefined {
+  if (dataDir === '') return undefined;
+  return {
+    read: () => readFile(join(dataDir, name), 'utf8'),
+    replace: (text) => replaceFile(nodeFileSystem, dataDir, name, utf8(text)),
+  };
+}
+
 /**
  * Keeps a list of Raft IDs in the data directory. The file has one line: the cluster ID and the Raft IDs, separated by
  * spaces.
@@ -39,12 +48,7 @@ export class IdFile {
   /** Reads the saved IDs. A file that is missing, unreadable or from another cluster counts as empty. */
   async load(): Promise<void> {
     const { dataDir, cluster } = this.#log();
-    // An in-memory node has no data directory, so it saves nothing.
-    if (dataDir !== '')
-      this.#file ??= {
-        read: () => readFile(join(dataDir, this.#fileName), 'utf8'),
-        replace: (text) => replaceFile(nodeFileSystem, dataDir, this.#fileName, utf8(text)),
-      };
+    this.#file ??= textFileIn(dataDir, this.#fileName);
     const text = (await this.#file?.read().catch(() => '')) ?? '';
     const [storedCluster, ...ids] = text.trim().split(' ');
     if (storedCluster === cluster) this.loadedIds = ids.map(Number).filter(Number.isSafeInteger);

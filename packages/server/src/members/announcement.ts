@@ -55,7 +55,7 @@ export interface Announcement {
   readonly storeAccess: StoreAccessState | undefined;
   /** Set on a leader while any backup task is failing. Unlike `storeAccess`, this is used only for status reports. */
   readonly isBackupFailing: boolean;
-  /** The names of the lost nodes that this node has seen fail: see `lost-nodes.ts`. */
+  /** The names of the lost nodes that this node knows of: see `lost-nodes.ts`. */
   readonly lostNodes: readonly string[] | undefined;
   /** The Raft IDs of members that may be failing over: see `backup/lease/possible-successors.ts`. */
   readonly missing: readonly number[] | undefined;

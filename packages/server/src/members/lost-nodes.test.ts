@@ -1,67 +1,85 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HandClock } from '@dcache/testing';
+import { HandClock, turn } from '@dcache/testing';
 import { encodeTags, type PoolMember } from './announcement.js';
-import { type GossipNode, LostNodes, nodesOf } from './lost-nodes.js';
+import { DownList } from './down-list.js';
+import { elasticReportMs, type GossipNode, LostNodes, nodesOf } from './lost-nodes.js';
 
-/** A cluster of a, b and c, as a node sees it. */
-function cluster(isVoter = true) {
+/** A cluster of a, b and c, as its leader sees it. `observer` creates another node, which does not lead at first. */
+function cluster() {
   const clock = new HandClock();
   const gossip = new Map<string, GossipNode>();
   const members = new Set<string>();
-  const announced: (readonly string[] | undefined)[] = [];
-  const lost = new LostNodes({
-    gossip: () => [...gossip.values()],
-    members: () => [...members],
-    isVoter: () => isVoter,
-    announce: (names) => announced.push(names),
-    clock,
-  });
+  const nodes: LostNodes[] = [];
+  const observer = (cluster = 'c') => {
+    const state = { isLeading: false, isVoter: true, isElastic: false, announced: undefined as unknown };
+    const lost = new LostNodes({
+      down: new DownList(() => cluster),
+      gossip: () => [...gossip.values()],
+      members: () => [...members],
+      leader: () => 1,
+      isLeading: () => state.isLeading,
+      isVoter: () => state.isVoter,
+      isElastic: () => state.isElastic,
+      announce: (names) => {
+        state.announced = names;
+      },
+      clock,
+    });
+    nodes.push(lost);
+    lost.poll();
+    return { lost, state };
+  };
+  const { lost, state } = observer();
+  state.isLeading = true;
   let lastId = 0;
   const join = (name: string): void => {
-    gossip.set(name, { name, raftId: ++lastId, status: 'alive' } as GossipNode);
+    gossip.set(name, { name, raftId: ++lastId, status: 'alive' });
     members.add(name);
-    lost.onMembersChange();
+    for (const node of nodes) node.onMembersChange();
   };
   const disconnect = (name: string): void => lost.onDisconnect(gossip.get(name)!.raftId);
-  const remove = (name: string, status: GossipNode['status'] = 'failed'): void => {
-    disconnect(name);
+  const report = (name: string, status: string): void => {
     gossip.set(name, { ...gossip.get(name)!, status });
+    for (const node of nodes) node.poll();
+  };
+  const drop = (name: string): void => {
     members.delete(name);
-    lost.onMembersChange();
+    for (const node of nodes) node.onMembersChange();
+  };
+  const remove = (name: string, status = 'failed'): void => {
+    disconnect(name);
+    report(name, status);
+    drop(name);
   };
   for (const name of 'abc') join(name);
-  return { clock, gossip, lost, announced, join, disconnect, remove };
+  return { clock, gossip, lost, state, observer, join, disconnect, report, drop, remove };
 }
 
 test('a node that has failed is lost after its removal, and one that has left is not', () => {
-  const { gossip, lost, remove } = cluster();
-  gossip.set('c', { ...gossip.get('c')!, status: 'failed' });
+  const { lost, report, remove } = cluster();
+  report('c', 'failed');
   assert.deepEqual(lost.list(), []);
   remove('c');
   remove('b', 'left');
   assert.deepEqual(lost.list(), ['c']);
 });
 
-test('a node lists what live nodes announce unless it knows the name, and announces only what it has seen', () => {
-  const { gossip, lost, announced, remove } = cluster();
-  gossip.set('b', { ...gossip.get('b')!, lostNodes: ['earlier', 'c'] });
-  remove('c', 'left');
-  assert.deepEqual([lost.list(), announced.at(-1)], [['earlier'], undefined]);
-  remove('b');
-  assert.deepEqual([lost.list(), announced.at(-1)], [['b'], ['b']]);
-});
-
-test('a node that does not vote announces nothing', () => {
-  const { lost, announced, remove } = cluster(false);
+test('only voters announce the lost nodes', () => {
+  const { lost, state, remove } = cluster();
   remove('c');
-  assert.deepEqual([lost.list(), announced.at(-1)], [['c'], undefined]);
+  assert.deepEqual(state.announced, ['c']);
+  state.isVoter = false;
+  lost.poll();
+  assert.deepEqual([lost.list(), state.announced], [['c'], undefined]);
 });
 
 test('each new member replaces one lost node, and a node that returns replaces no other', () => {
-  const { lost, join, remove } = cluster();
+  const { gossip, lost, join, remove } = cluster();
   join('d');
   for (const name of 'bcd') remove(name);
+  gossip.delete('c');
+  lost.onMembersChange();
   join('c');
   assert.deepEqual(lost.list(), ['b', 'd']);
   join('e');
@@ -70,12 +88,25 @@ test('each new member replaces one lost node, and a node that returns replaces n
   assert.deepEqual(lost.list(), ['d', 'e']);
 });
 
-test('a replacement may join before gossip has noticed the crash', () => {
-  const { lost, join, disconnect, remove } = cluster();
+test('a rolling restart neither raises nor clears the warning', () => {
+  const { lost, join, remove } = cluster();
+  remove('c');
+  remove('b', 'left');
+  join('b');
+  assert.deepEqual(lost.list(), ['c']);
+});
+
+test('a replacement may join before gossip has noticed the crash, and the next leader knows that', () => {
+  const { lost, state, observer, join, disconnect, report, drop } = cluster();
   disconnect('c');
   join('d');
-  remove('c');
-  assert.deepEqual(lost.list(), []);
+  report('c', 'failed');
+  const next = observer();
+  next.lost.receive(1, lost.down.record, true);
+  state.isLeading = false;
+  next.state.isLeading = true;
+  drop('c');
+  assert.deepEqual([lost.list(), next.lost.list(), next.lost.down.record.nodes], [[], [], []]);
 });
 
 test('a node that only had no connection when another joined is lost if it dies later', () => {
@@ -83,6 +114,7 @@ test('a node that only had no connection when another joined is lost if it dies 
   disconnect('c');
   join('d');
   lost.onConnect(gossip.get('c')!.raftId);
+  lost.poll();
   disconnect('b');
   clock.pass(30_000);
   join('e');
@@ -90,24 +122,101 @@ test('a node that only had no connection when another joined is lost if it dies 
   assert.deepEqual(lost.list(), ['b', 'c']);
 });
 
-test('a node that has started from a snapshot recognizes a replacement in its first change of the members', () => {
-  const { clock, gossip, join, remove } = cluster();
-  let members = ['a', 'b', 'c'];
-  const restored = new LostNodes({
-    gossip: () => [...gossip.values()],
-    members: () => members,
-    isVoter: () => true,
-    announce() {},
-    clock,
-  });
-  restored.onDisconnect(gossip.get('c')!.raftId);
-  join('d');
-  members = ['a', 'b', 'c', 'd'];
-  restored.onMembersChange();
+test('a member is lost if it is removed before gossip notices its crash, or if gossip never knew it', () => {
+  const { gossip, lost, report, drop } = cluster();
+  drop('c');
+  report('c', 'failed');
+  gossip.delete('b');
+  lost.poll();
+  drop('b');
+  assert.deepEqual(lost.list(), ['c', 'b']);
+});
+
+test('a node that an operator removes is not lost, before or after the leader has removed it', () => {
+  const { lost, report, drop, remove } = cluster();
   remove('c');
-  members = ['a', 'b', 'd'];
-  restored.onMembersChange();
-  assert.deepEqual(restored.list(), []);
+  lost.forget('c');
+  report('b', 'failed');
+  lost.forget('b');
+  drop('b');
+  assert.deepEqual(lost.down.record.nodes, []);
+});
+
+test('a leader that has started after the loss learns it from a follower, and recognizes a replacement', () => {
+  const { gossip, lost, state, observer, join, remove } = cluster();
+  remove('c');
+  gossip.delete('c');
+  state.isLeading = false;
+  const next = observer();
+  next.state.isLeading = true;
+  next.lost.receive(2, lost.down.record, false);
+  assert.deepEqual(next.lost.list(), ['c']);
+  join('d');
+  next.lost.receive(2, lost.down.record, false);
+  lost.receive(1, next.lost.down.record, true);
+  assert.deepEqual([lost.list(), next.lost.list()], [[], []]);
+});
+
+test('a lost node expires only in a cluster whose size varies', () => {
+  const { clock, gossip, lost, state, remove } = cluster();
+  remove('c');
+  gossip.delete('c');
+  clock.pass(48 * elasticReportMs);
+  lost.poll();
+  remove('b');
+  assert.deepEqual(lost.list(), ['c', 'b']);
+  state.isElastic = true;
+  lost.poll();
+  assert.deepEqual(lost.list(), ['b']);
+  clock.pass(elasticReportMs);
+  lost.poll();
+  assert.deepEqual([lost.list(), state.announced], [[], undefined]);
+});
+
+test('a follower of an earlier version adopts what that leader announces', () => {
+  const { gossip, lost, state, remove } = cluster();
+  remove('c');
+  state.isLeading = false;
+  lost.receive(1, undefined, true);
+  gossip.set('a', { ...gossip.get('a')!, lostNodes: ['x'] });
+  lost.poll();
+  assert.deepEqual(lost.list(), ['x']);
+});
+
+test('a leader adopts what a follower of an earlier version announces, but only once', () => {
+  const { gossip, lost } = cluster();
+  gossip.set('b', { ...gossip.get('b')!, lostNodes: ['x'] });
+  lost.receive(2, undefined, false);
+  lost.poll();
+  assert.deepEqual(lost.list(), ['x']);
+  lost.forget('x');
+  lost.receive(2, undefined, false);
+  lost.poll();
+  assert.deepEqual(lost.list(), []);
+});
+
+test('the list survives a restart and a full disk, and a damaged or foreign file is ignored', async () => {
+  const { lost, observer, remove } = cluster();
+  const disk = { text: '', isFull: true };
+  const replace = async (text: string): Promise<void> => {
+    if (disk.isFull) throw new Error('the disk is full');
+    disk.text = text;
+  };
+  await lost.down.load({ read: async () => '', replace });
+  remove('c');
+  await turn();
+  disk.isFull = false;
+  lost.poll();
+  await turn();
+  const loaded = async (text: string, cluster?: string): Promise<string[]> => {
+    const restarted = observer(cluster).lost;
+    await restarted.down.load({ read: async () => text, replace });
+    return restarted.list();
+  };
+  assert.deepEqual(await loaded(disk.text), ['c']);
+  assert.deepEqual(await loaded(disk.text, 'other'), []);
+  for (const text of [disk.text.slice(0, 20), 'null', '{"cluster":"c","version":1,"nodes":[7]}'])
+    assert.deepEqual(await loaded(text), []);
 });
 
 test('the nodes of another cluster or of none do not count, although they share the gossip pool', () => {

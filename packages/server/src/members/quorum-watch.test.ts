@@ -70,7 +70,7 @@ test('the loss is logged after some time and again every five minutes, and ends 
   assert.match(said[0]!, /^cluster c cannot elect a leader: n1, n2, 2 of its 3 voters, were restarted without/);
   assert.match(
     said[0]!,
-    /"Lost quorum" in docs\/operations\.md\. The cluster cannot recover automatically: n1 keeps its log on disk$/,
+    /Do not stop this node, .*lost-quorum\.md\. The remaining voters cannot continue by themselves: n1 keeps its log on disk$/,
   );
   assert.deepEqual([told, watch.fault], [[true], said[0]]);
   clock.pass(logAgainMs);

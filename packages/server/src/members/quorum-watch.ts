@@ -43,6 +43,14 @@ export function lostVoters({ confState, identityOf, gossip, hasStopped }: Quorum
   return noneLost;
 }
 
+/** Returns the advice that every node gives after the loss of a majority. `survivors` names the nodes with data. */
+export function lostQuorumAdvice(survivors: string): string {
+  return (
+    `Do not stop ${survivors}, which may hold the only copy of the data. If the lost voters' data still exists, start ` +
+    `them with their original ${settingName('data-dir')}. Otherwise, follow docs/runbooks/lost-quorum.md`
+  );
+}
+
 export interface QuorumWatchOptions {
   /** Returns the current result of `lostVoters`. */
   readonly poll: () => LostVoters;
@@ -114,10 +122,8 @@ export class QuorumWatch {
     const pronoun = lost.length === 1 ? 'its' : 'their';
     this.#fault =
       `cluster ${cluster()} cannot elect a leader: ${lost.join(', ')}, ${lost.length} of its ${voters} voters, ` +
-      `${verb} restarted without ${pronoun} data, or stopped permanently. If the data still exists, start ` +
-      `${lost.length === 1 ? 'that voter' : 'them'} with ${pronoun} original ${settingName('data-dir')}. ` +
-      "Otherwise, save this node's data before you stop it; " +
-      `see "Lost quorum" in docs/operations.md. The cluster cannot recover automatically: ${recoveryObstacle}`;
+      `${verb} restarted without ${pronoun} data, or stopped permanently. ${lostQuorumAdvice('this node')}. ` +
+      `The remaining voters cannot continue by themselves: ${recoveryObstacle}`;
     if (this.#lastLogAtMs !== undefined && nowMs - this.#lastLogAtMs < logAgainMs) return;
     this.#lastLogAtMs = nowMs;
     logger.error({ cluster: cluster(), lost }, this.#fault);

@@ -107,7 +107,7 @@ test('a silent member is removed when its name is alive in another cluster, beca
     nowMs: 1,
     authenticated: new Set<GossipMember>(),
   };
-  assert.deepEqual(nextChange(view(silent)), { type: 'remove', id: 2, why: 'it was restarted as 9' });
+  assert.deepEqual(nextChange(view(silent)), { type: 'remove', id: 2, why: 'it was restarted without its data' });
   assert.equal(nextChange(view({ ...silent, active: new Set([1, 2, 3]) })), undefined, 'it answers');
   assert.equal(nextChange(view({ ...silent, active: new Set([1]) })), undefined, 'too few are left');
 });
@@ -150,7 +150,7 @@ test('the grace time also applies to a member that gossip has never reported', (
 test('a node that returned with a new id replaces the old one', () => {
   const gossip = [member(1), member(9, 'alive', 'n2'), member(3)];
   const first = nextChange(view({ voters: [1, 2, 3], gossip, active: new Set([1, 3]), nowMs: 1 }));
-  assert.deepEqual(first, { type: 'remove', id: 2, why: 'it was restarted as 9' });
+  assert.deepEqual(first, { type: 'remove', id: 2, why: 'it was restarted without its data' });
   const second = nextChange(view({ voters: [1, 3], gossip, active: new Set([1, 3]), nowMs: 1 }));
   assert.equal(second?.type, 'add-learner');
 });

@@ -88,7 +88,14 @@ export class ServerNode {
     // the backup already logs the reason.
     const needsNoReport = (): boolean =>
       this.diagnostics.isReady || (backup?.failover.view().state ?? 'active') !== 'active';
-    this.#readiness = new ReadinessReporter({ ...nodeContext, localNode, group, isReady: needsNoReport });
+    this.#readiness = new ReadinessReporter({
+      ...nodeContext,
+      localNode,
+      group,
+      isReady: needsNoReport,
+      isStopping: () => this.lifecycle.isLeaving,
+      whyUnavailable: () => backup?.availability.reason,
+    });
     this.watches = this.#createWatches();
     this.apiServer = this.#createApiServer(context, sharing);
     this.lifecycle = this.#createLifecycle();

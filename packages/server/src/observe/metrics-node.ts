@@ -32,6 +32,8 @@ export interface NodeStats {
   readonly failedMembers?: () => readonly number[];
   /** The leader's assessment. Undefined on a node without a log. */
   readonly assessment?: () => Assessment | undefined;
+  /** The names of the nodes that failed, were removed, and have no replacement. Default none. */
+  readonly lostNodes?: () => readonly string[];
   /** Connection statistics of the RPC port. */
   readonly mux: PortStats;
   readonly isReady: boolean;
@@ -92,10 +94,11 @@ function writeFamilies(requests: RequestMetrics, { backup }: NodeStats): Family[
   ];
 }
 
-function healthFamilies({ raft, assessment: assess }: NodeStats): Family[] {
+function healthFamilies({ raft, assessment: assess, lostNodes }: NodeStats): Family[] {
   const assessment = assess?.();
   if (!raft || !assessment) return [];
   const { toleratedFailures, outage, warnings, problems } = assessment;
+  const lostCount = lostNodes?.().length ?? 0;
   const isDiskFull = raft.stats.isDiskFull || problems.get(raft.status.id) === 'disk full';
   const hasOutage = outage !== undefined || raft.status.leader === undefined;
   return [
@@ -105,8 +108,13 @@ function healthFamilies({ raft, assessment: assess }: NodeStats): Family[] {
       toleratedFailures,
     ),
     gauge('dcache_write_outage', '1 while a fault prevents writes.', Number(hasOutage)),
-    gauge('dcache_cluster_warnings', 'Warnings in the cluster status.', warnings.length),
-    gauge('dcache_unhealthy_members', 'Members that have failed or have a warning.', problems.size),
+    gauge('dcache_cluster_warnings', 'Warnings in the cluster status.', warnings.length + lostCount),
+    gauge(
+      'dcache_unhealthy_members',
+      'Members that have failed, are lost or have a warning.',
+      problems.size + lostCount,
+    ),
+    gauge('dcache_lost_members', 'Members that failed and were removed, and have no replacement.', lostCount),
     gauge('raft_disk_full', '1 while the disk has no space for the log or for more data.', Number(isDiskFull)),
   ];
 }

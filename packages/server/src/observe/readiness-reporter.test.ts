@@ -17,6 +17,7 @@ interface Situation {
   isMember?: boolean;
   hasLeader?: boolean;
   isReady?: boolean;
+  isStopping?: boolean;
 }
 
 function make(situation: Situation) {
@@ -43,8 +44,14 @@ function make(situation: Situation) {
       quorum: { fault: situation.quorumFault },
     },
     isReady: () => situation.isReady ?? false,
+    isStopping: () => situation.isStopping ?? false,
+    whyUnavailable: () => undefined,
     clock,
-    logger: { ...silentLogger, warn: (_: object, message: string) => void said.push(message) },
+    logger: {
+      ...silentLogger,
+      info: (_: object, message: string) => void said.push(message),
+      warn: (_: object, message: string) => void said.push(message),
+    },
   });
   waiting.start();
   return { clock, said, waiting };
@@ -133,9 +140,9 @@ test('the message is repeated every five minutes, and a ready node that becomes 
   assert.equal(said.length, 2);
   situation.isReady = false;
   clock.pass(firstWarningDelayMs - 1_000);
-  assert.equal(said.length, 2, 'the time counts from the moment at which it was ready last');
+  assert.equal(said.length, 3, 'the time counts from the moment at which it was ready last');
   clock.pass(1_000);
-  assert.match(said[2]!, /^not ready after 30 s: /);
+  assert.match(said[3]!, /^not ready after 30 s: /);
 });
 
 test('a node that is only catching up or stopping reports nothing', () => {
@@ -158,7 +165,7 @@ test('if a majority was restarted without its data, this is reported as the reas
         ['n3', 'alive', 'c', 'lost'],
       ],
     }),
-    /^not ready after 30 s: cluster c cannot elect a leader to add this node, because at least half of its members .* without their data, as reported by n3\. .*"Lost quorum"/,
+    /^not ready after 30 s: cluster c cannot elect a leader to add this node, because at least half of its members .* without their data, as reported by n3\. Do not stop n3, .*lost-quorum\.md$/,
   );
   for (const other of [
     ['n3', 'failed', 'c', 'lost'],
@@ -168,4 +175,24 @@ test('if a majority was restarted without its data, this is reported as the reas
       later({ cluster: 'c', pool: [['n1', 'alive', 'c'], [...other]] }),
       /no leader has added this node to cluster c/,
     );
+});
+
+test('one line gives the reason when a node stops being ready, unless that is brief or the node is stopping', () => {
+  const situation: Situation = { cluster: 'c', isMember: true, pool: [['n2', 'failed', 'c']] };
+  const { clock, said } = make(situation);
+  const pass = (isReady: boolean, seconds: number): void => {
+    situation.isReady = isReady;
+    clock.pass(seconds * 1_000);
+  };
+  pass(true, 1);
+  pass(false, 1);
+  pass(true, 1);
+  pass(false, 9);
+  pass(true, 5);
+  situation.isStopping = true;
+  pass(false, 9);
+  assert.deepEqual(said, [
+    'no longer ready: it has no leader; gossip has discovered n2 (failed)',
+    'ready again after 10 s',
+  ]);
 });

@@ -4,7 +4,7 @@ import type { Group } from '../group/group.js';
 import type { LocalLog } from '../log/local-log.js';
 import { announcementOf } from '../members/announcement.js';
 import type { Joiner } from '../members/joiner.js';
-import type { QuorumWatch } from '../members/quorum-watch.js';
+import { lostQuorumAdvice, type QuorumWatch } from '../members/quorum-watch.js';
 import { bootstrapName } from '../settings/names.js';
 import type { ResolvedOptions } from '../settings/options.js';
 
@@ -21,6 +21,10 @@ export interface ReadinessReporterOptions {
     Partial<Pick<Group, 'log' | 'health'>> & { readonly quorum: Pick<QuorumWatch, 'fault'> };
   /** Nothing is reported while this returns true. */
   readonly isReady: () => boolean;
+  /** Whether the node is shutting down, which has its own log lines. */
+  readonly isStopping: () => boolean;
+  /** Why the node may not serve its data, because of the backup. */
+  readonly whyUnavailable: () => string | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -30,18 +34,24 @@ export const firstWarningDelayMs = 30_000;
 export const warningIntervalMs = 300_000;
 /** How often readiness is checked. */
 const pollIntervalMs = 1_000;
+/** A node that was ready reports a change after this many checks, so that an ordinary election causes no warning. */
+const minUnreadyPolls = 2;
 /** Maximum number of members to list by name in a log line. The rest are only counted. */
 const maxListedMembers = 10;
 
 /**
- * Logs why a node is not ready. It warns at startup if the settings give the node no way to find a cluster. Whenever
- * the node has been unready for `firstWarningDelayMs`, it also logs what the node is waiting for.
+ * Logs why a node is not ready. It warns at startup if the settings give the node no way to find a cluster. It logs
+ * one line when the node stops being ready, and one when it is ready again. Whenever the node has been unready for
+ * `firstWarningDelayMs`, it also logs what the node is waiting for, with advice.
  */
 export class ReadinessReporter {
   readonly #options: ReadinessReporterOptions;
   #lastReadyAtMs = 0;
   /** How long the node must have been unready before the next warning. */
   #logAfterMs = firstWarningDelayMs;
+  /** The number of checks since the node was last ready. Undefined if it has never been ready. */
+  #unreadyPolls: number | undefined;
+  #hasLoggedChange = false;
   #stopPolling: (() => void) | undefined;
 
   constructor(options: ReadinessReporterOptions) {
@@ -73,12 +83,20 @@ export class ReadinessReporter {
   }
 
   #poll(): void {
-    const { settings, clock, logger, isReady } = this.#options;
+    const { settings, clock, logger, isReady, isStopping } = this.#options;
     const nowMs = clock.monotonicMs();
     if (isReady()) {
+      if (this.#hasLoggedChange)
+        logger.info({ id: settings.id }, `ready again after ${Math.round((nowMs - this.#lastReadyAtMs) / 1_000)} s`);
+      this.#hasLoggedChange = false;
+      this.#unreadyPolls = 0;
       this.#lastReadyAtMs = nowMs;
       this.#logAfterMs = firstWarningDelayMs;
       return;
+    }
+    if (this.#unreadyPolls !== undefined && ++this.#unreadyPolls === minUnreadyPolls && !isStopping()) {
+      this.#hasLoggedChange = true;
+      logger.warn({ id: settings.id }, `no longer ready: ${this.#whyNoLongerReady()}`);
     }
     const unreadyMs = nowMs - this.#lastReadyAtMs;
     if (unreadyMs < this.#logAfterMs) return;
@@ -86,6 +104,13 @@ export class ReadinessReporter {
     const reason = this.#whyNotReady();
     const seconds = Math.round(unreadyMs / 1_000);
     if (reason !== undefined) logger.warn({ id: settings.id }, `not ready after ${seconds} s: ${reason}`);
+  }
+
+  #whyNoLongerReady(): string {
+    const { group, whyUnavailable } = this.#options;
+    if (!group.isMember) return 'it was removed from the cluster, and is waiting to be added again';
+    if (!group.hasLeader) return `it has no leader; ${this.#describePool()}`;
+    return whyUnavailable() ?? group.health?.node.checkStuck() ?? 'it is loading a snapshot';
   }
 
   /** Describes what this node is waiting for. Returns undefined if it only has to catch up with a leader. */
@@ -101,10 +126,7 @@ export class ReadinessReporter {
     if (survivors.length > 0)
       return (
         `cluster ${cluster} cannot elect a leader to add this node, because at least half of its members were ` +
-        `restarted without their data, as reported by ${survivors.join(', ')}. If the data still exists, start ` +
-        `them with their original ${settingName('data-dir')}. Otherwise, save the data that ` +
-        `${survivors.length === 1 ? 'that node holds' : 'those nodes hold'}, then bootstrap a new cluster; see ` +
-        '"Lost quorum" in docs/operations.md'
+        `restarted without their data, as reported by ${survivors.join(', ')}. ${lostQuorumAdvice(survivors.join(' or '))}`
       );
     if (group.isMember && group.log?.otherMemberIds().length === 0)
       return 'this node is the only member, and is still loading its data';

@@ -79,6 +79,15 @@ export class Dials {
     return count;
   }
 
+  /** Ends a peer's series of failed attempts. Call this when a connection opens, whichever side has dialed. */
+  onConnected(id: NodeId): void {
+    const dial = this.#dials.get(id);
+    if (!dial?.lastFailure) return;
+    dial.lastFailure = '';
+    dial.isRefused = false;
+    this.#options.logger.info({ peer: id }, 'reached a peer again');
+  }
+
   /** Whether the peer's host refused the last connection attempt. */
   isRefused(id: NodeId): boolean {
     return this.#dials.get(id)?.isRefused ?? false;
@@ -154,8 +163,6 @@ export class Dials {
       (connection) => {
         dial.isPending = false;
         dial.retryMs = firstRetryMs;
-        dial.lastFailure = '';
-        dial.isRefused = false;
         if (this.#stopping.signal.aborted) connection.socket.destroy();
         else onOpen(id, connection);
       },

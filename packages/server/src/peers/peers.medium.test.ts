@@ -380,7 +380,7 @@ test('a refused peer is logged once with its name and the reason, even if it tri
     {
       from: '127.0.0.1',
       fault:
-        'late: this node does not have the Raft id 5: the node with that id has moved, or was restarted without its log',
+        'late: this node has another Raft id: the member that was dialed has moved, or was restarted without its log',
     },
   ]);
 });

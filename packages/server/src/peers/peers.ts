@@ -313,6 +313,7 @@ export class Peers implements Transport, FrameSender {
       { clock: this.#options.clock, maxOutboundBytes, ...this.#options.connection },
     );
     this.#rememberHandshake(id, peerInfo);
+    this.#dials.onConnected(id);
     const links = [...(this.#links.get(id) ?? []), { ...peerInfo, connection, endpoint }];
     this.#links.set(id, links);
     if (links.length > maxLinks)
