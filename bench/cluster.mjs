@@ -53,11 +53,19 @@ export class Bench {
     args.push(...flags(node));
     if (!args.includes('--log-level')) args.push('--log-level', 'error');
     if (!args.includes('--addr')) args.push('--addr', `127.0.0.1:${node.serf}`);
-    args.push(...(other === undefined ? ['--bootstrap'] : ['--join', `127.0.0.1:${other.serf}`]));
+    if (!args.includes('--engine'))
+      args.push(...(other === undefined ? ['--bootstrap'] : ['--join', `127.0.0.1:${other.serf}`]));
     node.run = () => {
       node.child = this.start(process.execPath, [...nodeFlags, bin, ...args]);
     };
     node.run();
+    return node;
+  }
+
+  /** Starts a node with `--engine`, and waits until it is ready. The engine must already accept connections. */
+  async engineNode(name, url, flags = [], bin = ownBin) {
+    const node = await this.node(name, undefined, () => ['--engine', url, ...flags], [], bin);
+    await eventually('the node is ready', async () => (await statusOf(node.rpc)).isReady);
     return node;
   }
 

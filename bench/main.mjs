@@ -24,6 +24,7 @@ const benchmarks = {
   import: 'How much time and memory does an import from Redis need?',
   backup: 'How much does a backup add to the cost of a write, and what does it cost to restore 1 GB at startup?',
   engine: 'How much latency does a node with --engine add to a request?',
+  'engine-shards': 'How many concurrent calls does --engine pass to distant shards, compared with a Cluster client?',
   embedded: 'How much startup time and memory does dcache/embedded add to an application?',
   footprint: 'How much memory do a server and a long-running embedded node use, compared with Redis and bare Node.js?',
   replay: 'How much CPU time does an embedded node use per BullMQ job and per GET?',
