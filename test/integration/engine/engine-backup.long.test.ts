@@ -71,6 +71,18 @@ describe('a snapshot with an engine', { skip: noRedis }, () => {
     engine.stop();
   });
 
+  test('can be restored if the engine holds only the session of a client', async () => {
+    for (const args of [
+      ['set', 'k', 'v'],
+      ['delete', 'k'],
+      ['snapshot-save', file],
+      ['snapshot-restore', file],
+    ]) {
+      const { code, stderr } = await cli(front, ...args);
+      assert.equal(code, 0, stderr);
+    }
+  });
+
   test('has all data in both directions', async () => {
     await wires.get(own)!.pipeline([['FUNCTION', 'LOAD', library], ...inDatabases(writes)]);
     const right = await wires.get(own)!.pipeline(inDatabases(reads));

@@ -13,15 +13,13 @@ import {
 import { type FunctionFlag, FunctionLibraries, loadDumpedStream, Stream } from '@dcache/redis';
 import { hasExpired, Store } from '@dcache/store';
 import type { EngineLink, EnginePrimary } from './engine-link.js';
-import { bulkLane, describeKey, listUsedDatabases, type UsedDatabase } from './keyspace.js';
+import { bulkLane, describeKey, listUsedDatabases, scanUserKeys } from './keyspace.js';
 import { parseStoredType } from './media-type.js';
-import { companionKey, isCompanionKey, revisionOf } from './names.js';
+import { companionKey, revisionOf } from './names.js';
 import { fetchPlacement } from './placement.js';
 import { EngineError, type EngineReply } from './wire/reply.js';
 import { fieldsOf, textOf } from './wire/topology.js';
 
-/** Number of keys to read per page. */
-const keysPerPage = 250;
 /** How often to scan the engine, and how long to wait in between, if its keys keep moving. */
 const maxScans = 10;
 const scanPauseMs = 500;
@@ -78,18 +76,9 @@ export class EngineBackup {
         `the engine has keys in database ${unsupportedDatabase.database}, but snapshots support only databases 0 to ` +
           `${databaseCount - 1}; move the keys, or use the engine's backup tools`,
       );
-    for (const database of databases) await this.#copyDatabase(database);
-  }
-
-  async #copyDatabase({ primary, database }: UsedDatabase): Promise<void> {
-    let cursor = '0';
-    do {
-      const page = await primary.read(['SCAN', cursor, 'COUNT', `${keysPerPage}`], bulkLane(database));
-      const [nextCursor, keys] = page as unknown as readonly [Uint8Array, readonly Uint8Array[]];
-      const userKeys = keys.filter((key) => database !== 0 || !isCompanionKey(key));
-      await Promise.all(userKeys.map((key) => this.#copyKey(database, key)));
-      cursor = textOf(nextCursor);
-    } while (cursor !== '0');
+    for (const used of databases)
+      for await (const keys of scanUserKeys(used))
+        await Promise.all(keys.map((key) => this.#copyKey(used.database, key)));
   }
 
   async #copyKey(database: number, key: Uint8Array): Promise<void> {

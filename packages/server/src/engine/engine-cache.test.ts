@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { CommandType, ReplyType } from '@dcache/protocol';
 import { HandClock } from '@dcache/testing';
 import { EngineCache } from './engine-cache.js';
 import type { EngineLink } from './engine-link.js';
@@ -35,4 +36,12 @@ test('reading ends above the limit of a request', async () => {
   const { cache, reads } = engine();
   await assert.rejects(cache.readMany(keys(5_000)), { code: 'too-large' });
   assert.ok(reads() <= 512);
+});
+
+test('a restore can continue after the end of its session', async () => {
+  const { cache } = engine();
+  for (const sequence of [1, 2, 3]) {
+    const session = { session: 1, sequence, lowestUnanswered: sequence };
+    assert.equal((await cache.write({ type: CommandType.load, entries: [], session })).type, ReplyType.ok);
+  }
 });

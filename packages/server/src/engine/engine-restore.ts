@@ -17,7 +17,7 @@ import { type FrozenEntry, hasExpired, Store } from '@dcache/store';
 import { SnapshotRestore } from '../admin/snapshot-restore.js';
 import { TimeSlices } from '../api/time-slices.js';
 import type { EngineLink } from './engine-link.js';
-import { bulkLane, describeKey, listUsedDatabases } from './keyspace.js';
+import { bulkLane, describeKey, hasUserKeys, listUsedDatabases } from './keyspace.js';
 import { EngineError } from './wire/reply.js';
 
 /** Limits for one pipelined batch. */
@@ -57,7 +57,7 @@ export class EngineRestore {
       ({ database }) => database < databaseCount,
     );
     const replaced = databases.reduce((sum, { keys }) => sum + keys, 0);
-    if (replaced > 0 && !replace)
+    if (!replace && (await hasUserKeys(databases)))
       throw new DcacheError(
         'precondition-failed',
         `the engine holds ${replaced} ${replaced === 1 ? 'key' : 'keys'}; restore into an empty engine, or replace the existing data`,
@@ -65,7 +65,7 @@ export class EngineRestore {
     // Validate before deleting anything.
     await this.#checkDatabases();
     await this.#restoreLibraries(replace);
-    for (const { primary, database } of databases) await primary.write(['FLUSHDB'], bulkLane(database));
+    if (replace) for (const { primary, database } of databases) await primary.write(['FLUSHDB'], bulkLane(database));
     await this.#restoreDumps();
     // Only the strings in database 0 remain. They are restored with ordinary writes, which preserve media types.
     const valueResult = await new SnapshotRestore({
@@ -83,7 +83,7 @@ export class EngineRestore {
       expired: expired + valueResult.expired,
       skipped: skipped + valueResult.skipped,
       evicted: valueResult.evicted,
-      replaced,
+      replaced: replace ? replaced : 0,
     };
   }
 

@@ -19,6 +19,9 @@ test('an engine that does not reply is reported as a timeout', async (t) => {
     { tls: undefined, username: undefined, password: undefined, timeoutMs: 5_000, clock, signal: abort.signal },
   );
   const reply = connection.send([['PING']]);
-  clock.pass(10_000);
+  assert.equal(connection.isBehind, false);
+  clock.pass(5_001);
+  assert.equal(connection.isBehind, true);
+  clock.pass(5_000);
   await assert.rejects(reply, { message: /did not reply within 5000 ms/, wasSent: true });
 });

@@ -24,6 +24,11 @@ export class Lane {
     return this.#connection?.isOpen === true;
   }
 
+  /** See `EngineConnection.isBehind`. */
+  get isBehind(): boolean {
+    return this.#connection?.isBehind === true;
+  }
+
   send(commands: readonly EngineArguments[]): Promise<readonly EngineReply[]> {
     return this.#connection?.isOpen
       ? this.#connection.send(commands)
