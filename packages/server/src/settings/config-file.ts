@@ -161,12 +161,16 @@ function toSettingValues(
 ): Map<string, RawValue> {
   const values = new Map<string, RawValue>();
   for (const [key, value] of Object.entries(section)) {
-    const { name, kind, choices } = settingOf(key) ?? throwUnknownKey(key, path);
+    const setting = settingOf(key) ?? throwUnknownKey(key, path);
+    const { name, kind, choices } = setting;
     // A list parses as null if all of its items are commented out.
     if (value === null && kind === 'list') continue;
     if (values.has(name)) throw new TypeError(`--conf ${path}: ${name} is set twice, with different spellings`);
     // YAML parses an empty value as null.
-    values.set(name, toRawValue(parsers[formatOf(path)] === parseYaml ? (value ?? '') : value, key, path));
+    const isEmpty = value === null && parsers[formatOf(path)] === parseYaml;
+    if (isEmpty && protectsData(setting))
+      throw new TypeError(`--conf ${path}: ${key} has no value; set one, or remove the key`);
+    values.set(name, toRawValue(isEmpty ? '' : value, key, path));
     // An invisible character next to a value becomes part of it, so allow one only in free text such as a name. In
     // `data-dir`, it would put the log outside the intended volume.
     const isFreeText = kind === 'text' && !choices && name !== 'data-dir';
@@ -175,6 +179,11 @@ function toSettingValues(
     if (isNumber(value)) checkNumberLiteral(numberLiterals?.get(key), key, value, path);
   }
   return values;
+}
+
+/** Whether a value that a template failed to fill in could expose or lose data, by switching the setting off. */
+function protectsData({ name, group, isSecret = false }: Setting): boolean {
+  return isSecret || group === 'security' || group === 'disk' || name === 'first-start-file';
 }
 
 /** Returns the file's `dcache` section, if it has one. */

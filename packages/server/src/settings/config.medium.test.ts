@@ -388,11 +388,20 @@ test('the command serves all protocols unless a flag or a variable names one, or
 });
 
 test('an empty YAML value means the same as an empty value in other formats', async () => {
-  for (const key of ['zone', 'token', 'max-bytes']) {
+  for (const key of ['zone', 'advertise', 'max-bytes']) {
     const resultOf = async (name: string, text: string): Promise<unknown> =>
       options(['--id', 'a', '--conf', await file(name, text)]).catch(({ message }) => message.replace(name, ''));
     assert.deepEqual(await resultOf('blank.yaml', `${key}:\n`), await resultOf('blank.toml', `${key} = ""\n`), key);
   }
+});
+
+test('a missing YAML value does not switch off authentication, encryption or the storage of data', async () => {
+  const keys = ['auth-token-file', 'server-tls-ca-file', 'encrypt', 'engine', 'backup', 'data-dir', 'first-start-file'];
+  for (const key of keys) {
+    const path = await file('missing.yaml', `${key}:\n`);
+    await assert.rejects(load(['--conf', path]), new RegExp(`${key} has no value; set one, or remove the key`));
+  }
+  assert.equal((await options(['--conf', await file('quoted.yaml', 'backup: ""\n')])).backup, '');
 });
 
 test('a Markdown fence around a file is named as the cause', async () => {
