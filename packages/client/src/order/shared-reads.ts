@@ -2,6 +2,12 @@ import type { BatchOutcome } from '@dcache/protocol';
 import type { Call } from './call.js';
 
 /**
+ * The maximum number of reads that share one result. Their copies are all made at once, so without this limit, a small
+ * response could take gigabytes.
+ */
+const maxSharers = 32;
+
+/**
  * Lets equal reads in a batch share one result, unless a write of one of their keys lies between them. Otherwise, a
  * backlog of reads on a large value would transfer that value once for each read.
  */
@@ -16,13 +22,19 @@ export class SharedReads {
     const writeIndexes = new Map<string, number>();
     /** The latest read for each method and first key. */
     const readIndexes = new Map<string, number>();
+    /** The number of calls that use each result. */
+    const sharerCounts: number[] = [];
     this.#resultIndexes = calls.map((call) => {
       const { isWrite, method, names } = call;
       const id = isWrite ? '' : `${method} ${names[0]}`;
       const earlier = isWrite ? undefined : readIndexes.get(id);
       const isUnchanged = (name: string): boolean => (writeIndexes.get(name) ?? -1) < earlier!;
-      if (earlier !== undefined && isSameRead(this.sentCalls[earlier]!, call) && names.every(isUnchanged))
+      const hasRoom = earlier !== undefined && sharerCounts[earlier]! < maxSharers;
+      if (hasRoom && isSameRead(this.sentCalls[earlier]!, call) && names.every(isUnchanged)) {
+        sharerCounts[earlier]!++;
         return earlier;
+      }
+      sharerCounts.push(1);
       const index = this.sentCalls.push(call) - 1;
       if (isWrite) for (const name of names) writeIndexes.set(name, index);
       else readIndexes.set(id, index);
