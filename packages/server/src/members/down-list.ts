@@ -1,9 +1,9 @@
 import type { TextFile } from '../log/id-file.js';
 
-/** A member or former member that has failed and has not returned. */
+/** A member or former member that has failed or is shutting down, and has not returned. */
 export interface DownNode {
   readonly name: string;
-  /** Whether the cluster no longer needs the node, because it has a replacement or an operator is removing it. */
+  /** Whether the cluster no longer needs the node, because it has a replacement or is being removed on purpose. */
   readonly isReplaced: boolean;
 }
 

@@ -96,6 +96,38 @@ test('a rolling restart neither raises nor clears the warning', () => {
   assert.deepEqual(lost.list(), ['c']);
 });
 
+test('a member that has announced its shutdown is not lost, even if the next leader has never seen it', () => {
+  const { gossip, lost, state, observer, report, drop } = cluster();
+  report('c', 'left');
+  gossip.delete('c');
+  state.isLeading = false;
+  const next = observer();
+  next.lost.receive(1, lost.down.record, true);
+  next.state.isLeading = true;
+  next.lost.poll();
+  drop('c');
+  assert.deepEqual(next.lost.down.record.nodes, []);
+});
+
+test('a member that keeps running after it has announced its shutdown is lost if it dies later', () => {
+  const { lost, report, remove } = cluster();
+  report('c', 'left');
+  report('c', 'alive');
+  remove('c');
+  assert.deepEqual(lost.list(), ['c']);
+});
+
+test('many members that stop at once do not displace a lost node from the list', () => {
+  const { lost, join, report, remove } = cluster();
+  const names = Array.from({ length: 70 }, (_, at) => `node${at}`);
+  for (const name of names) join(name);
+  remove('c');
+  for (const name of names) report(name, 'left');
+  const { version } = lost.down.record;
+  lost.poll();
+  assert.deepEqual([lost.list(), lost.down.record.version], [['c'], version]);
+});
+
 test('a replacement may join before gossip has noticed the crash, and the next leader knows that', () => {
   const { lost, state, observer, join, disconnect, report, drop } = cluster();
   disconnect('c');

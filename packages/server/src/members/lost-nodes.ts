@@ -123,6 +123,7 @@ export class LostNodes {
     if (isLeading()) {
       const failedMembers = members.filter((name) => isDown(statuses.get(name)));
       this.#add([...failedMembers, ...failedAfterRemoval, ...this.#takeOlderTags(gossip)]);
+      this.#addLeaving(members.filter((name) => statuses.get(name) === 'left'));
       this.#prune(members, gossip);
     } else if (this.#olderMembers.has(leader())) {
       const names = gossip.find(({ raftId }) => raftId === leader())?.lostNodes ?? [];
@@ -195,6 +196,15 @@ export class LostNodes {
     this.down.set([...nodes, ...newNames.map((name) => ({ name, isReplaced: false }))]);
   }
 
+  /**
+   * Lists members that are shutting down as replaced, because a leader that starts after their exit would take them for
+   * failed. They come first, so that a full list drops them instead of a lost node.
+   */
+  #addLeaving(names: readonly string[]): void {
+    const others = this.down.record.nodes.filter(({ name }) => !names.includes(name));
+    this.down.set([...names.map((name) => ({ name, isReplaced: true })), ...others]);
+  }
+
   #markReplaced(names: readonly string[]): void {
     const others = this.down.record.nodes.filter(({ name }) => !names.includes(name));
     this.down.set([...others, ...names.map((name) => ({ name, isReplaced: true }))]);
@@ -206,7 +216,7 @@ export class LostNodes {
     const nowMs = clock.monotonicMs();
     const stays = ({ name, isReplaced }: DownNode): boolean => {
       const node = gossip.find((candidate) => candidate.name === name);
-      if (node?.status === 'left') return false;
+      if (node?.status === 'left') return members.includes(name);
       if (node && this.#mayHaveCrashed(node)) return true;
       if (members.includes(name)) return isDown(node?.status);
       const hasExpired = isElastic() && nowMs - (this.#lostAtMs.get(name) ?? nowMs) >= elasticReportMs;
