@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { SeededRandom, utf8 } from '@dcache/base';
 import { turn } from '@dcache/testing';
 import { HandNode, type HandSocket, handSocket } from '#test/hand-node.js';
 import type { RespApi } from './resp-api.js';
@@ -93,4 +94,37 @@ test('a connection that moves to the next node is not cut off', async () => {
   api.closeIdle();
   assert.equal(await outcome(client), '+OK');
   assert.deepEqual(kept, [client.socket]);
+});
+
+test('a pipeline stores each value once, wherever its connection moves to the next node', async () => {
+  for (let seed = 1; seed <= 40; seed++) {
+    const random = new SeededRandom(seed);
+    const nodes = [new HandNode(), new HandNode()];
+    const [oldApi, nextApi] = nodes.map((node) => node.openApi()) as [RespApi, RespApi];
+    const { socket, replies } = handSocket();
+    oldApi.accept(socket);
+    oldApi.keepConnections(() => void turn(random.below(4)).then(() => nextApi.accept(socket)));
+    const values = Array.from({ length: 6 }, (_, key) =>
+      Array.from({ length: 1 + random.below(random.below(2) ? 3 : 20_000) }, (_, at) => `${key}.${at}`).join(),
+    );
+    const input = values
+      .map((value, key) => `*3\r\n$3\r\nSET\r\n$1\r\n${key}\r\n$${value.length}\r\n${value}\r\n`)
+      .join('');
+    const ends = [...Array.from({ length: 7 }, () => random.below(input.length)).sort((a, b) => a - b), input.length];
+    const moveAt = random.below(ends.length);
+    for (const [at, end] of ends.entries()) {
+      socket.push(input.slice(ends[at - 1] ?? 0, end));
+      if (at === moveAt) oldApi.close();
+      await (random.below(3) === 0 ? nodes[0]!.commitAll() : turn(random.below(3)));
+    }
+    for (let round = 0; round < 4; round++) for (const node of nodes) await node.commitAll();
+    assert.equal(replies(), values.map(() => '+OK').join(' '), `seed ${seed}`);
+    for (const [key, value] of values.entries()) {
+      const stored = nodes.flatMap(({ find }) => find(utf8(`${key}`)) ?? []).map((found) => Buffer.from(found.value));
+      assert.ok(
+        stored.length === 1 && String(stored[0]) === value,
+        `seed ${seed}: key ${key} differs from its request`,
+      );
+    }
+  }
 });

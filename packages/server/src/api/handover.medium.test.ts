@@ -3,13 +3,17 @@
  * main thread. Each owner must receive the bytes that the previous one has buffered, in their order.
  */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import { after, before, describe, test } from 'node:test';
-import { SeededRandom } from '@dcache/base';
+import { SeededRandom, silentLogger } from '@dcache/base';
 import { noThreads, seedCount, TestCa, temporaryDirectory, until } from '@dcache/testing';
 import { connectCutting, httpPipeline, type Pipeline, respPipeline } from '#test/pipelines.js';
 import { command, portOf, started } from '#test/thread-node.js';
 import type { Server } from '../node/server.js';
+import { deriveRoot } from '../security/derived-certificate.js';
+import { ClientTls } from './client-tls.js';
 
 const firstSeed = Number(process.env['PROPERTY_SEED'] ?? 1);
 const authority = new TestCa(temporaryDirectory('handover-'), 'ca');
@@ -34,19 +38,32 @@ const protocols = {
   },
 };
 
-for (const ioThreads of [0, 2])
+const secret = 'a secret of the embedded cluster';
+
+for (const owner of ['the main thread', 'I/O threads', 'the port of an embedded node'] as const)
   for (const hasTls of [false, true]) {
-    const title = `${hasTls ? 'with' : 'without'} TLS, on ${ioThreads ? 'I/O threads' : 'the main thread'}`;
-    describe(title, { skip: ioThreads > 0 && noThreads }, () => {
+    const ioThreads = owner === 'I/O threads' ? 2 : 0;
+    const isEmbedded = owner === 'the port of an embedded node';
+    describe(`${hasTls ? 'with' : 'without'} TLS, on ${owner}`, { skip: ioThreads > 0 && noThreads }, () => {
       let server: Server;
+      let port: number;
+      const ca = isEmbedded ? Buffer.from(deriveRoot(secret, 'client')) : readFileSync(authority.cert);
+      const clientTls = new ClientTls(secret, silentLogger, (socket) => server.acceptRedisClient(socket));
+      const listener = createServer({ allowHalfOpen: true }, (socket) => clientTls.accept(socket));
       before(async () => {
-        server = await started({ ioThreads, ...(hasTls && { serverTlsCertFile: cert, serverTlsKeyFile: key }) });
+        const tls = hasTls && !isEmbedded && { serverTlsCertFile: cert, serverTlsKeyFile: key };
+        server = await started({ ioThreads, ...tls });
+        if (isEmbedded) await once(listener.listen(0, '127.0.0.1'), 'listening');
+        port = isEmbedded ? (listener.address() as AddressInfo).port : portOf(server);
       });
-      after(() => server.stop());
+      after(() => {
+        listener.close();
+        return server.stop();
+      });
 
       /** Sends the bytes, and returns everything that arrives until the server closes the connection. */
       async function exchange(random: SeededRandom, bytes: Buffer): Promise<string> {
-        const socket = await connectCutting(random, portOf(server), hasTls ? readFileSync(authority.cert) : undefined);
+        const socket = await connectCutting(random, port, hasTls ? ca : undefined);
         let received = '';
         socket.on('data', (part: Buffer) => (received += part.toString('latin1'))).on('error', () => {});
         socket.write(bytes);

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '@dcache/base';
+import { createNodeContext } from '../lifecycle/lifecycle.js';
 import { withoutRepeatedStacks } from './stack-filter.js';
 
 test('a fault that repeats is logged with its error only the first time', () => {
@@ -13,4 +14,12 @@ test('a fault that repeats is logged with its error only the first time', () => 
     { fault: 'cannot write 2.log', path: 'p' },
     { err: errors[2], path: 'p' },
   ]);
+});
+
+test("a node's logger repeats no stack trace", () => {
+  const said: object[] = [];
+  const warn = (fields: object): void => void said.push(fields);
+  const { logger } = createNodeContext({ http: true }, { logger: { ...silentLogger, warn } });
+  for (let at = 0; at < 2; at++) logger.warn({ err: new Error('no space') }, 'failed to save');
+  assert.deepEqual(said.at(-1), { fault: 'no space' });
 });

@@ -597,3 +597,17 @@ test('a peer that is disconnected for its silence has not exited, until it refus
     return a.peers.hasExited(2);
   });
 });
+
+test('one line reports that an unreachable peer is back, even if that peer has dialed', async () => {
+  const lines: string[] = [];
+  const log = (_: object, message: string): void => void lines.push(message);
+  const hosts = new Map<number, Host>();
+  const a = await new Host(1, hosts, { logger: { ...silentLogger, info: log, warn: log } }).start();
+  await (await new Host(2, hosts).start()).stop();
+  await until('the peer refuses a connection', () => {
+    a.beat(2);
+    return a.peers.hasExited(2);
+  });
+  await (await new Host(2, hosts).start()).ensureConnected(a);
+  assert.deepEqual(lines, ['cannot reach a peer', 'reached a peer again']);
+});
