@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { Namespace } from '../api/namespace.js';
 import { type Duration, exactMs } from '../arguments/duration.js';
-import { Cache } from '../cache.js';
+import { createCache } from '../cache.js';
 import { networkOptionNames } from '../net/options.js';
 import type { CacheOptions } from '../options.js';
 import { NextTags } from './next-tags.js';
@@ -44,12 +44,9 @@ export function openNextCache(source: NextCacheSource): Promise<NextCache> {
 async function open(source: NextCacheSource): Promise<NextCache> {
   if (source instanceof Namespace) return { cache: source, tags: new NextTags(source), synced: Promise.resolve() };
   const localOptions = Object.entries(source).filter(([name]) => !(name in networkOptionNames || name === 'bus'));
-  // Create the tags' namespaces before the cache starts, so that their limits apply to the data from peers.
-  let tags!: NextTags;
-  const root = await Cache.open(isNextWorker() ? Object.fromEntries(localOptions) : source, (cache) => {
-    tags = new NextTags(cache.namespace('next'));
-  });
-  return { cache: root.namespace('next'), tags, synced: root.ready({ timeout: '5s' }).catch(() => {}) };
+  const root = await createCache(isNextWorker() ? Object.fromEntries(localOptions) : source);
+  const cache = root.namespace('next');
+  return { cache, tags: new NextTags(cache), synced: root.ready({ timeout: '5s' }).catch(() => {}) };
 }
 
 /**

@@ -34,7 +34,7 @@ export class Space implements SpaceCounters {
   bytes = 0;
   /** Whether the application is using this namespace. If not, it is freed once it is empty. */
   isOpen = false;
-  /** Whether this object has been freed. `Spaces.present` returns its replacement. */
+  /** Whether this object has been freed. `LocalStore.reopen` returns its replacement. */
   isFreed = false;
   mode: SpaceMode = 'replicate';
   /** The budget that its entries count against. Undefined until the first insert, unless it has its own limits. */

@@ -51,18 +51,6 @@ export class Spaces {
     return space;
   }
 
-  /**
-   * Returns `space` if it has not been freed. Otherwise, returns the current namespace of the same name, creating it if
-   * necessary, and copies the mode and budget of `space` to it.
-   */
-  present(space: Space): Space {
-    if (!space.isFreed) return space;
-    const replacement = this.get(space.name);
-    replacement.mode = space.mode;
-    replacement.budget = space.budget;
-    return replacement;
-  }
-
   /** Returns the namespace that currently has this ID. */
   numbered(id: number): Space {
     return this.#byId[id]!;
