@@ -4,8 +4,8 @@ import { after, describe, type TestContext, test } from 'node:test';
 import { eventually, until } from '@dcache/testing';
 import { type Cache, type CacheError, type CacheOptions, createCache } from 'bcache';
 import { redisBus } from 'bcache/redis';
-import { Cluster, Redis } from 'ioredis';
-import { createClient, createCluster } from 'redis';
+import { Redis } from 'ioredis';
+import { createClient } from 'redis';
 import { http, Node } from '../support/harness.js';
 
 const helper = (name: string) => import(new URL(`../test/dist/${name}.js`, import.meta.resolve('bcache')).href);
@@ -23,12 +23,7 @@ after(() => Promise.all([node.stop(), redis?.remove()]));
 await eventually('dcache is ready', async () => (await http(node.rpcPort, 'GET', '/-/ready')).status === 200);
 
 test('redisBus rejects clients and options that it cannot support', async () => {
-  for (const client of [
-    undefined,
-    'redis://',
-    new Cluster([], { lazyConnect: true }),
-    createCluster({ rootNodes: [] }),
-  ])
+  for (const client of [undefined, 'redis://', {}])
     assert.throws(() => redisBus(client as never), { code: 'bad-argument' });
   const bus = redisBus(clients.ioredis(node.rpcPort));
   await assert.rejects(createCache({ bus, keyring: [randomBytes(32).toString('base64')] }), /keyring and bus/);

@@ -1,33 +1,41 @@
 import { ArgumentError } from '@dcache/base';
 
-/** An ioredis or node-redis client. */
-export interface RedisBusClient {
-  duplicate(...options: never[]): unknown;
-}
+/** An ioredis or node-redis client for one server, for Sentinel or for Redis Cluster. */
+export type RedisBusClient = { duplicate(...options: never[]): unknown } | { getMasterNode(): unknown };
 
-/** The parts of ioredis and node-redis that the bus uses. */
-interface Client {
-  readonly options?: { readonly socket?: object };
+/** The parts of an ioredis or node-redis client for one server that the bus uses. */
+export interface Client {
+  readonly options?: {
+    readonly host?: string;
+    readonly port?: number;
+    readonly socket?: { readonly host?: string; readonly port?: number };
+  };
   duplicate(options: object): Client;
   on(event: string, listener: (...args: never[]) => void): unknown;
   connect(): Promise<unknown>;
   subscribe(...args: unknown[]): Promise<unknown>;
   publish(channel: string, message: Buffer): Promise<number>;
+  /** ioredis sends any command with `call`, and node-redis with `sendCommand`. */
+  call(command: string): Promise<unknown>;
+  sendCommand(command: readonly string[]): Promise<unknown>;
   disconnect(): unknown;
   destroy?(): unknown;
 }
 
-/** Throws an `ArgumentError` unless `client` is an ioredis or node-redis client for a single server. */
+/** Throws an `ArgumentError` unless `client` is an ioredis or node-redis client. */
 export function checkClient(client: unknown): void {
   const has = (name: string): boolean => typeof client === 'object' && client !== null && name in client;
-  if (!['duplicate', 'publish', 'subscribe'].every(has))
+  if (!['duplicate', 'getMasterNode'].some(has) || !['publish', 'subscribe'].every(has))
     throw new ArgumentError(
       'the argument of redisBus must be an ioredis or node-redis client, such as new Redis(url) or createClient({ url })',
     );
-  if (['nodes', 'masters', 'getMasterNode'].some(has))
-    throw new ArgumentError(
-      'redisBus does not support cluster clients or createSentinel. Pass a client for one server; Redis Cluster forwards messages to its other nodes',
-    );
+}
+
+/** Closes a client immediately. */
+export function closeClient(client: Pick<Client, 'destroy' | 'disconnect'>): void {
+  // node-redis throws or rejects if the connection is already closed.
+  const end = async (): Promise<unknown> => (client.destroy ? client.destroy() : client.disconnect());
+  end().catch(() => {});
 }
 
 /**
@@ -40,9 +48,10 @@ export class PubSub {
   readonly #subscriber: Client;
   readonly #onFailure: (error: Error) => void;
   #isClosed = false;
+  #canAskRole = true;
 
-  constructor(applicationClient: RedisBusClient, onFailure: (error: Error) => void) {
-    const client = applicationClient as unknown as Client;
+  /** `overrides` replace options of `client`. */
+  constructor(client: Client, overrides: object, onFailure: (error: Error) => void) {
     this.#isIoredis = 'publishBuffer' in client;
     this.#onFailure = (error) => {
       if (!this.#isClosed) onFailure(error);
@@ -60,8 +69,8 @@ export class PubSub {
           clientSideCache: undefined,
           socket: { ...client.options?.socket, reconnectStrategy: false },
         };
-    this.#publisher = client.duplicate(options);
-    this.#subscriber = client.duplicate(options);
+    this.#publisher = client.duplicate({ ...options, ...overrides });
+    this.#subscriber = client.duplicate({ ...options, ...overrides });
     for (const connection of [this.#publisher, this.#subscriber]) {
       connection.on('error', this.#onFailure);
       connection.on('end', () => this.#onFailure(new Error('the connection was closed')));
@@ -104,11 +113,22 @@ export class PubSub {
     }
   }
 
+  /** Whether the server says that it is a replica. Never rejects. */
+  async isReplica(): Promise<boolean> {
+    if (!this.#canAskRole) return false;
+    try {
+      const reply = await (this.#isIoredis ? this.#publisher.call('ROLE') : this.#publisher.sendCommand(['ROLE']));
+      return Array.isArray(reply) && String(reply[0]) === 'slave';
+    } catch {
+      // An ACL or a proxy may reject the command.
+      this.#canAskRole = false;
+      return false;
+    }
+  }
+
   close(): void {
     this.#isClosed = true;
-    // node-redis throws or rejects if the connection is already closed.
-    const end = async (connection: Client): Promise<unknown> =>
-      connection.destroy ? connection.destroy() : connection.disconnect();
-    for (const connection of [this.#publisher, this.#subscriber]) end(connection).catch(() => {});
+    closeClient(this.#publisher);
+    closeClient(this.#subscriber);
   }
 }

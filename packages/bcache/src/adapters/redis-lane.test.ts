@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { decodeFrame, encodeFrame, type Frame } from './redis-frame.js';
 import { Assembler, Lane } from './redis-lane.js';
 
+const windowBytes = (2 << 20) + 1_000;
 const instance = '0123456789abcdef';
 
 test('frames keep their encoding, and truncated headers are invalid', () => {
@@ -25,14 +26,18 @@ test('frames keep their encoding, and truncated headers are invalid', () => {
 
 test('a lane pauses without acknowledgments, and recovers from lost frames without mixing messages', () => {
   const frames: Frame[] = [];
-  const lane = new Lane('direct', 0, (frame) => frames.push(frame));
+  const lane = new Lane(
+    0,
+    () => windowBytes,
+    (frame) => frames.push(frame),
+  );
   const messages = Array.from({ length: 3 }, () => randomBytes(1 << 20));
   for (const message of messages) assert.ok(lane.send(message));
   const parts = frames.splice(0).filter((frame) => 'bytes' in frame);
   assert.equal(parts.length, 8);
   // The end of the first message, the start of the second and all probes are lost.
   frames.push(...parts.slice(0, 2), ...parts.slice(6));
-  lane.tick();
+  lane.tick(0);
   const assembler = new Assembler();
   const received: (Uint8Array | undefined)[] = [];
   for (const frame of frames) {
@@ -51,14 +56,22 @@ test('a part that extends beyond its message is invalid', () => {
 });
 
 test('a lane ignores the acknowledgment of data that it has not sent', () => {
-  const lane = new Lane('direct', 0, () => {});
+  const lane = new Lane(
+    0,
+    () => windowBytes,
+    () => {},
+  );
   lane.send(new Uint8Array(3 << 20));
   lane.acknowledge(1 << 30);
   assert.equal(lane.isEmpty, false);
 });
 
 test('a full lane accepts only eight more large messages', () => {
-  const lane = new Lane('direct', 0, () => {});
+  const lane = new Lane(
+    0,
+    () => windowBytes,
+    () => {},
+  );
   const message = new Uint8Array(3 << 20);
   const accepted = Array.from({ length: 20 }, () => lane.send(message)).filter(Boolean);
   assert.equal(accepted.length, 1 + 8);

@@ -1,13 +1,8 @@
 import type { Frame, Part } from './redis-frame.js';
 
-const partBytes = 256 * 1024;
-/**
- * The maximum amount of unacknowledged data. By default, Redis disconnects a subscriber that is 32 MB behind, or 8 MB
- * for a minute.
- */
-const windowBytes = 2 * 1024 * 1024;
-/** The lane asks for an acknowledgment several times per window, so that it rarely has to pause. */
-const probeIntervalBytes = windowBytes / 4;
+const maxPartBytes = 256 * 1024;
+/** The approximate size of the headers that the bus and Redis add to a message. */
+export const envelopeBytes = 96;
 /** Approximate memory overhead per queued message. */
 const overheadBytes = 256;
 /**
@@ -17,12 +12,12 @@ const overheadBytes = 256;
 const exemptMessages = 8;
 
 /**
- * The send queue for one channel. Pub/sub has no flow control, so the lane splits messages into parts, and pauses until
- * the receiver has acknowledged the earlier parts.
+ * The send queue for one peer. Pub/sub has no flow control, so the lane splits messages into parts, and pauses until the
+ * receiver has acknowledged the earlier parts.
  */
 export class Lane {
-  readonly #kind: Part['kind'];
   readonly #maxBytes: number;
+  readonly #windowBytes: () => number;
   readonly #publish: (frame: Frame) => void;
   readonly #queue: { readonly bytes: Uint8Array; readonly isExempt: boolean }[] = [];
   #nonExemptBytes = 0;
@@ -34,9 +29,10 @@ export class Lane {
   #probedPosition = 0;
   #acknowledgedPosition = 0;
 
-  constructor(kind: Part['kind'], maxBytes: number, publish: (frame: Frame) => void) {
-    this.#kind = kind;
+  /** `maxBytes` limits the queue. `windowBytes` returns the current limit of unacknowledged data. */
+  constructor(maxBytes: number, windowBytes: () => number, publish: (frame: Frame) => void) {
     this.#maxBytes = maxBytes;
+    this.#windowBytes = windowBytes;
     this.#publish = publish;
   }
 
@@ -44,14 +40,18 @@ export class Lane {
     return this.#queue.length === 0;
   }
 
-  /** Queues a message. Returns false if the queue is full. */
-  send(bytes: Uint8Array): boolean {
-    const isExempt = this.#kind === 'direct' && bytes.length > partBytes && this.#exemptCount < exemptMessages;
+  get unacknowledgedBytes(): number {
+    return this.#sentPosition - this.#acknowledgedPosition;
+  }
+
+  /** Queues a message. Returns false if the queue is full. Only a message for this peer alone can be exempt. */
+  send(bytes: Uint8Array, isBroadcast = false): boolean {
+    const isExempt = !isBroadcast && bytes.length > maxPartBytes && this.#exemptCount < exemptMessages;
     if (isExempt) this.#exemptCount++;
     else if (this.#nonExemptBytes > this.#maxBytes) return false;
     else this.#nonExemptBytes += bytes.length + overheadBytes;
     this.#queue.push({ bytes, isExempt });
-    this.#drain();
+    if (this.#queue.length === 1) this.#drain();
     return true;
   }
 
@@ -61,11 +61,11 @@ export class Lane {
   }
 
   /**
-   * Probes the receiver again if messages are waiting. Call it periodically, because a probe or its acknowledgment can
-   * be lost.
+   * Probes the receiver if messages are waiting, or if more than `idleBytes` are unacknowledged. Call it periodically,
+   * because a probe or its acknowledgment can be lost.
    */
-  tick(): void {
-    if (!this.isEmpty) this.#probe();
+  tick(idleBytes: number): void {
+    if (!this.isEmpty || this.unacknowledgedBytes > idleBytes) this.#probe();
   }
 
   /** Asks the receiver to acknowledge everything sent so far. */
@@ -76,23 +76,30 @@ export class Lane {
 
   /** Publishes queued parts until the window is full. All parts of a message carry the position at which it starts. */
   #drain(): void {
+    const windowBytes = this.#windowBytes();
+    const partBytes = Math.min(maxPartBytes, Math.ceil(windowBytes / 2));
     let completedCount = 0;
-    while (completedCount < this.#queue.length && this.#sentPosition - this.#acknowledgedPosition < windowBytes) {
+    while (completedCount < this.#queue.length) {
       const { bytes: message, isExempt } = this.#queue[completedCount]!;
       const offset = this.#offset;
       const bytes = message.subarray(offset, offset + partBytes);
-      this.#publish({ kind: this.#kind, position: this.#sentPosition - offset, size: message.length, offset, bytes });
+      if (this.unacknowledgedBytes + bytes.length > windowBytes) {
+        if (this.#probedPosition < this.#sentPosition) this.#probe();
+        break;
+      }
+      this.#publish({ kind: 'direct', position: this.#sentPosition - offset, size: message.length, offset, bytes });
       this.#sentPosition += bytes.length;
       this.#offset += bytes.length;
       if (this.#offset === message.length) {
         completedCount++;
         this.#offset = 0;
-        // Count the overhead too, so that the window also limits the number of small messages.
-        this.#sentPosition += overheadBytes;
+        // Count the headers too, so that the window also limits the number of small messages.
+        this.#sentPosition += envelopeBytes;
         if (isExempt) this.#exemptCount--;
         else this.#nonExemptBytes -= message.length + overheadBytes;
       }
-      if (this.#sentPosition - this.#probedPosition >= probeIntervalBytes) this.#probe();
+      // Ask twice per window, so that the lane rarely has to pause.
+      if (this.#sentPosition - this.#probedPosition >= windowBytes / 2) this.#probe();
     }
     if (completedCount > 0) this.#queue.splice(0, completedCount);
   }

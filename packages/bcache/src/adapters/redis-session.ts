@@ -1,7 +1,8 @@
 import type { BusHandlers, BusMember, BusStats } from '../bus/bus.js';
 import { CacheError } from '../errors.js';
 import type { Frame, Part } from './redis-frame.js';
-import { Assembler, Lane } from './redis-lane.js';
+import { Assembler } from './redis-lane.js';
+import { everyone, Outbox } from './redis-outbox.js';
 
 export interface SessionSetup {
   readonly localMember: BusMember;
@@ -10,20 +11,17 @@ export interface SessionSetup {
   readonly maxQueueBytes: number;
   readonly handlers: BusHandlers;
   readonly stats: Record<keyof BusStats, number>;
-  /** Publishes to an instance, or to `everyone`. */
-  readonly publish: (to: string, frame: Frame) => void;
+  /** Publishes to an instance, or to `everyone`. Resolves with the number of subscribers, and never rejects. */
+  readonly publish: (to: string, frame: Frame) => Promise<number>;
   readonly onPeersChanged: () => void;
 }
 
 interface Peer {
   readonly instance: string;
   readonly member: BusMember;
-  readonly lane: Lane;
   silentTicks: number;
 }
 
-/** The name of the channel to which all nodes subscribe. */
-export const everyone = 'all';
 /** A peer or connection has failed after this many silent ticks. Unlike a time limit, this tolerates our own pauses. */
 export const maxSilentTicks = 5;
 const maxPeers = 1_024;
@@ -33,18 +31,14 @@ export class Session {
   readonly #setup: SessionSetup;
   readonly #byInstance = new Map<string, Peer>();
   readonly #byId = new Map<string, Peer>();
-  /** Broadcasts are paced by this node's own subscription, so that a slow peer does not delay the others. */
-  readonly #broadcastLane: Lane;
+  readonly #outbox: Outbox;
   readonly #assembler = new Assembler();
   /** Ticks left until this node rejoins. Each heartbeat of a newer process with this node's ID resets it. */
   #replacedTicks = 0;
 
   constructor(setup: SessionSetup) {
-    const { maxQueueBytes, instance, publish } = setup;
     this.#setup = setup;
-    this.#broadcastLane = new Lane('shared', maxQueueBytes, (frame) =>
-      publish(frame.kind === 'probe' ? instance : everyone, frame),
-    );
+    this.#outbox = new Outbox(setup.maxQueueBytes, (to, frame) => void setup.publish(to, frame));
   }
 
   get peers(): BusMember[] {
@@ -52,36 +46,36 @@ export class Session {
   }
 
   get isFlushed(): boolean {
-    return this.#broadcastLane.isEmpty && [...this.#byId.values()].every(({ lane }) => lane.isEmpty);
+    return this.#outbox.isEmpty;
   }
 
   /** Sends to one member, or to all members if `to` is undefined. */
   send(to: string | undefined, bytes: Uint8Array): void {
-    const lane = to === undefined ? this.#broadcastLane : this.#byId.get(to)?.lane;
-    if (lane === undefined || this.#byId.size === 0) return;
-    const isQueued = lane.send(bytes);
-    if (!isQueued) this.#setup.stats.overflows++;
+    const { stats } = this.#setup;
+    const peer = to === undefined ? undefined : this.#byId.get(to);
+    if (to === undefined) stats.overflows += this.#outbox.broadcast(bytes);
+    else if (peer !== undefined && !this.#outbox.send(peer.instance, bytes)) stats.overflows++;
+  }
+
+  /** Reports how many subscribers received a message to `everyone`. */
+  countSubscribers(count: number): void {
+    this.#outbox.subscribers = count;
   }
 
   /** Sends a heartbeat and removes silent peers. A replaced node sends its heartbeat only to itself. */
   tick(): void {
     const { publish, localMember, instance } = this.#setup;
     if (this.#replacedTicks > 0) this.#replacedTicks--;
-    publish(this.#replacedTicks > 0 ? instance : everyone, { kind: 'heartbeat', member: localMember });
-    this.#broadcastLane.tick();
-    for (const peer of this.#byId.values()) {
-      peer.silentTicks++;
-      if (peer.silentTicks > maxSilentTicks) this.#remove(peer, 'member-failed');
-      else peer.lane.tick();
-    }
+    const to = this.#replacedTicks > 0 ? instance : everyone;
+    void publish(to, { kind: 'heartbeat', member: localMember }).then((count) => this.countSubscribers(count));
+    for (const peer of this.#byId.values())
+      if (++peer.silentTicks > maxSilentTicks) this.#remove(peer, 'member-failed');
+    this.#outbox.tick();
   }
 
   /** Handles a frame. `from` is the sender's instance, a random ID that changes on each start. */
   handleFrame(from: string, frame: Frame): void {
-    if (from === this.#setup.instance) {
-      if (frame.kind === 'probe') this.#broadcastLane.acknowledge(frame.position);
-      return;
-    }
+    if (from === this.#setup.instance) return;
     const peer = this.#byInstance.get(from);
     if (peer === undefined) {
       if ('member' in frame) this.#add(from, frame.member);
@@ -91,8 +85,8 @@ export class Session {
     if ('bytes' in frame) this.#receive(peer, frame);
     else if (frame.kind === 'join') this.#greet(peer);
     else if (frame.kind === 'leave') this.#remove(peer, 'member-leave');
-    else if (frame.kind === 'ack') peer.lane.acknowledge(frame.position);
-    else if (frame.kind === 'probe') this.#setup.publish(from, { kind: 'ack', position: frame.position });
+    else if (frame.kind === 'ack') this.#outbox.acknowledge(from, frame.position);
+    else if (frame.kind === 'probe') void this.#setup.publish(from, { kind: 'ack', position: frame.position });
   }
 
   dropPeers(): void {
@@ -111,7 +105,7 @@ export class Session {
 
   /** Adds a process that has announced itself as a peer, unless it loses an ID conflict or there are too many. */
   #add(instance: string, member: BusMember): void {
-    const { localMember, handlers, maxQueueBytes, publish } = this.#setup;
+    const { localMember, handlers } = this.#setup;
     // If two processes share an ID, the newer one wins.
     const isNewerThan = (other: BusMember, otherInstance: string): boolean =>
       member.startedMs === other.startedMs ? instance > otherInstance : member.startedMs! > other.startedMs!;
@@ -121,8 +115,8 @@ export class Session {
     if (existing === undefined && this.#byId.size >= maxPeers) return;
     if (existing !== undefined && !isNewerThan(existing.member, existing.instance)) return;
     if (existing !== undefined) this.#remove(existing, 'member-failed');
-    const lane = new Lane('direct', maxQueueBytes, (frame) => publish(instance, frame));
-    const peer = { instance, member, lane, silentTicks: 0 };
+    const peer = { instance, member, silentTicks: 0 };
+    this.#outbox.add(instance);
     this.#byId.set(member.id, peer);
     this.#byInstance.set(instance, peer);
     handlers.peers([...this.#byId.keys()]);
@@ -133,7 +127,7 @@ export class Session {
 
   /** Sends a heartbeat to a new peer, which ignores this node's messages until it has received one. */
   #greet({ instance, member }: Peer): void {
-    this.#setup.publish(instance, { kind: 'heartbeat', member: this.#setup.localMember });
+    void this.#setup.publish(instance, { kind: 'heartbeat', member: this.#setup.localMember });
     this.#setup.handlers.connected(member.id);
   }
 
@@ -149,6 +143,7 @@ export class Session {
     this.#byId.delete(member.id);
     this.#byInstance.delete(instance);
     this.#assembler.forget(instance);
+    this.#outbox.remove(instance);
     this.#setup.handlers.peers([...this.#byId.keys()]);
     this.#setup.handlers.member(type, member);
     this.#setup.onPeersChanged();

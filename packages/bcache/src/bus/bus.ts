@@ -60,6 +60,9 @@ export const busProtocol = 4;
 export const minProtocol = 3;
 export const waitProtocol = 4;
 
+/** How long replication is interrupted before a transport calls `stalled`. */
+export const stalledSeconds = 10;
+
 export interface BusStats {
   /** Number of messages dropped because a peer's queue was full. */
   readonly overflows: number;
@@ -94,4 +97,8 @@ export interface BusHandlers {
   member(type: 'member-join' | 'member-leave' | 'member-failed', member: BusMember): void;
   /** Reports an error. `peer` is the affected member. */
   error(error: Error, peer?: string): void;
+  /** Called once when replication has been interrupted for 10 seconds. `error` must have been reported already. */
+  stalled?(error: Error): void;
+  /** Called once when replication works again after `stalled`. `message` tells that to the operator. */
+  resumed?(message: string): void;
 }

@@ -42,6 +42,7 @@ export class Reporter {
   /** The codes of the warnings issued so far, or the messages in the case of mistaken calls. */
   readonly #issuedWarnings = new Set<unknown>();
   #isStarted = false;
+  #hasWarnedOfStall = false;
   /** Startup errors that have not been emitted yet. */
   #startupErrors: Error[] = [];
   /** The error from the last search, if it found no other node. */
@@ -68,6 +69,21 @@ export class Reporter {
   reportPersistent(error: CacheError): void {
     this.report(error);
     if (!this.#isObserved) this.#warnOnce(error);
+  }
+
+  /** Warns that replication has stopped, unless the application has seen the error or a warning that it is alone. */
+  stalled(error: Error): void {
+    if (this.#isObserved || this.#issuedWarnings.has('join-failed')) return;
+    this.#hasWarnedOfStall = true;
+    warn(codeOf(error) as string, error.message);
+  }
+
+  /** Reports that replication works again, in the same way in which its interruption was reported. */
+  resumed(message: string): void {
+    this.#options.logger.info({}, message);
+    const hasWarned = this.#issuedWarnings.delete('join-failed') || this.#hasWarnedOfStall;
+    this.#hasWarnedOfStall = false;
+    if (hasWarned) warn('replication-resumed', message);
   }
 
   log(error: Error, fields: object): void {

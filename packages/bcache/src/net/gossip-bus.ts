@@ -11,6 +11,7 @@ import { Link } from './link.js';
 import { Listener } from './listener.js';
 import type { ResolvedNetwork } from './options.js';
 import { OwnPool } from './own-pool.js';
+import { PeerFaults } from './peer-faults.js';
 import { openFirstFreeAddress, parseListen, withPort } from './port-range.js';
 import { FormerMembers, searchOnce, slowPeerTimeoutMs } from './search.js';
 import { toListenError } from './start-fault.js';
@@ -58,6 +59,8 @@ export class GossipBus implements Bus {
   readonly #formerMembers: FormerMembers;
   /** Decides whether a discovered node belongs to this application. */
   readonly #pool: OwnPool;
+  readonly #peerFaults: PeerFaults;
+  #stopTicks: () => void = () => {};
   readonly #gossipPorts: readonly number[];
   #hasHadPeers = false;
   /** Number of running searches. */
@@ -76,6 +79,14 @@ export class GossipBus implements Bus {
     this.#formerMembers = new FormerMembers(options.clock);
     this.#gossipPorts = parseListen(options.listen).ports;
     this.#pool = new OwnPool(options.peers, this.#gossipPorts.length > 1, () => this.#serf);
+    this.#peerFaults = new PeerFaults({
+      peers: options.peers,
+      onIsolated: (error) => {
+        this.#handlers.error(error);
+        this.#handlers.stalled?.(error);
+      },
+      onReconnected: (message) => this.#handlers.resumed?.(message),
+    });
     this.#listener = new Listener({
       identity: this.#identity,
       tls: options.tls,
@@ -105,6 +116,10 @@ export class GossipBus implements Bus {
       await this.#listener.close().catch(() => {});
       throw toListenError(error as Error, this.#options);
     }
+    this.#stopTicks = this.#clock.every(1_000, () => {
+      // A node that has never had a peer reports `join-failed` instead.
+      if (this.#hasHadPeers) this.#peerFaults.tick(this.members().map(({ address }) => address));
+    });
     await this.#join(this.#serf);
   }
 
@@ -245,6 +260,7 @@ export class GossipBus implements Bus {
   /** Lets a running search finish and the send queues drain, and then leaves the cluster, all within `timeoutMs`. */
   async stop(timeoutMs: number): Promise<void> {
     if (this.#isStopped) return;
+    this.#stopTicks();
     this.#seeker?.stop();
     const endAtMs = this.#clock.monotonicMs() + timeoutMs;
     const leftMs = (): number => Math.max(0, endAtMs - this.#clock.monotonicMs());
@@ -376,7 +392,7 @@ export class GossipBus implements Bus {
   async #join(serf: Serf): Promise<void> {
     const { peers, logger } = this.#options;
     const selfAddresses = new Set<string>();
-    const faults = new Map<string, PeerFault>();
+    const faults = this.#peerFaults.byAddress;
     const endSearch = this.#beginSearch();
     this.#seeker = serf.seek(this.#configuredAddresses, {
       repeatMs: searchIntervalMs,
@@ -388,16 +404,15 @@ export class GossipBus implements Bus {
         endSearch();
       },
       onFound: (address, found) => {
+        this.#peerFaults.found(address);
         if (found === 'self' && !selfAddresses.has(address))
           logger.info({ address }, 'peer address points to this node; still looking for other peers');
         if (found === 'self') selfAddresses.add(address);
         else selfAddresses.delete(address);
       },
       onFault: (address, fault, reason) => {
-        // Most ports of a range are unused.
-        if (reason === 'not-listening' && !peers.includes(address)) return;
-        faults.set(address, { text: fault, reason });
-        logger.info({ address, fault }, 'failed to reach a peer; retrying');
+        if (this.#peerFaults.failed(address, { text: fault, reason }))
+          logger.info({ address, fault }, 'failed to reach a peer; retrying');
       },
     });
     const searchResult = await withTimeout(this.#clock, firstReplyTimeoutMs, this.#seeker.start());

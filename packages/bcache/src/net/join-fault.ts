@@ -24,10 +24,20 @@ const maxReasons = 8;
 
 /** Builds the `join-failed` error message. `faults` maps each peer address to the reason that it failed. */
 export function joinFailureMessage(faults: ReadonlyMap<string, PeerFault>): string {
+  const isExpected = [...faults.values()].every(({ reason }) => firstNodeReasons.includes(reason));
+  const note = isExpected ? ' If this is the first node, you can ignore this message.' : '';
+  return `no other node was found; running standalone and still looking for peers. ${describe(faults)}${note}`;
+}
+
+/** Builds the message for a node that has found no member outside its own machine. */
+export function isolationMessage(faults: ReadonlyMap<string, PeerFault>): string {
+  return `cannot reach any other machine in peers; replicating only within this machine and still looking for peers. ${describe(faults)}`;
+}
+
+/** Lists the failures and their remedies. */
+function describe(faults: ReadonlyMap<string, PeerFault>): string {
   const advice = [...faults.values()].map(({ reason }) => remedies[reason ?? 'closed']);
   const reasons = [...faults].map(([address, { text }]) => (text.includes(address) ? text : `${address}: ${text}`));
   if (reasons.length > maxReasons) reasons.push(`and ${reasons.splice(maxReasons).length} more addresses`);
-  const isExpected = [...faults.values()].every(({ reason }) => firstNodeReasons.includes(reason));
-  if (isExpected) advice.push('If this is the first node, you can ignore this message.');
-  return `no other node was found; running standalone and still looking for peers. Tried ${reasons.join('; ')}. ${[...new Set(advice)].join(' ')}`;
+  return `Tried ${reasons.join('; ')}. ${[...new Set(advice)].join(' ')}`;
 }

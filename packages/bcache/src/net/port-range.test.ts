@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { systemClock } from '@dcache/base';
 import { Listener } from './listener.js';
 import { resolveNetwork } from './options.js';
-import { expandRange } from './port-range.js';
+import { expandRange, openFirstFreeAddress } from './port-range.js';
 
 test('peers can have a port range, or use the range of listen', () => {
   const { peers } = resolveNetwork({ listen: '[::1]:7-8', peers: ['web-1', '[::2]:1-2', 'b:5'] }, false);
@@ -26,6 +26,23 @@ test('the stream listener does not take a port that is reserved for gossip', asy
     await listener.close();
     assert.notEqual(port % 3, 0);
   }
+});
+
+test('only a port that is in use advances to the next port of a range', async () => {
+  const tryPorts = async (...codes: string[]): Promise<unknown[]> => {
+    const tried: string[] = [];
+    const open = async (address: string): Promise<string> => {
+      const code = codes[tried.push(address) - 1];
+      if (code !== undefined) throw Object.assign(new Error(code), { code });
+      return address;
+    };
+    return [await openFirstFreeAddress('a:1-3', open).catch((error: Error) => error.message), tried.join()];
+  };
+  const inUse = 'address-in-use';
+  assert.deepEqual(await tryPorts(), ['a:1', 'a:1']);
+  assert.deepEqual(await tryPorts(inUse, inUse), ['a:3', 'a:1,a:2,a:3']);
+  assert.deepEqual(await tryPorts(inUse, inUse, inUse), [inUse, 'a:1,a:2,a:3']);
+  assert.deepEqual(await tryPorts(inUse, 'cannot-listen'), ['cannot-listen', 'a:1,a:2']);
 });
 
 test('a descending range is rejected instead of being empty', () => {

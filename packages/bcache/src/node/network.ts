@@ -18,7 +18,7 @@ export interface NetworkHost {
 }
 
 /** Callbacks for network events. */
-export interface NetworkHandlers extends Required<Omit<BusHandlers, 'member' | 'error'>> {
+export interface NetworkHandlers extends Required<Omit<BusHandlers, 'member' | 'error' | 'stalled' | 'resumed'>> {
   /** Called if another member has the same ID as this node. */
   duplicate(error: Error): void;
 }
@@ -85,6 +85,8 @@ export class Network {
         if (error instanceof CacheError && error.code === 'duplicate-id') handlers.duplicate(error);
         reporter.report(error);
       },
+      stalled: (error) => reporter.stalled(error),
+      resumed: (message) => reporter.resumed(message),
     };
     await this.#bus?.start(busHandlers, { id: peerId, cluster, maxQueueBytes, clock: transportClock(clock) });
   }

@@ -1,0 +1,239 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { HandClock } from '@dcache/testing';
+import { FakeClient, FakeServer } from '#test/fake-redis.js';
+import type { Bus, BusHandlers } from '../bus/bus.js';
+import { createCache } from '../cache.js';
+import type { CacheError } from '../errors.js';
+import { type RedisBusClient, redisBus } from './redis.js';
+
+interface Node {
+  readonly bus: Bus;
+  /** Membership changes, error codes and reports of outages. */
+  readonly events: string[];
+  /** The length of each received message. */
+  readonly lengths: number[];
+}
+
+const mebibyte = 1 << 20;
+
+class Pool {
+  readonly clock = new HandClock();
+  /** The server to which the endpoint leads. */
+  server = new FakeServer();
+
+  client(): FakeClient {
+    return new FakeClient(() => this.server);
+  }
+
+  async start(id: string, client: RedisBusClient = this.client(), clock = this.clock): Promise<Node> {
+    const node: Node = { bus: redisBus(client), events: [], lengths: [] };
+    const handlers: BusHandlers = {
+      message: (_, bytes) => node.lengths.push(bytes.length),
+      peers() {},
+      connected() {},
+      alone() {},
+      member: (type, member) => node.events.push(`${type} ${member.id}`),
+      error: (error) => node.events.push((error as CacheError).code),
+      stalled: () => node.events.push('stalled'),
+      resumed: () => node.events.push('resumed'),
+    };
+    void node.bus.start(handlers, { id, cluster: 'shop', maxQueueBytes: 16 * mebibyte, clock });
+    await setImmediate();
+    return node;
+  }
+
+  async pass(seconds: number): Promise<void> {
+    for (let i = 0; i < seconds; i++) {
+      this.clock.pass(1_000);
+      await setImmediate();
+    }
+  }
+}
+
+const memberCounts = (...nodes: Node[]): number[] => nodes.map(({ bus }) => bus.members().length);
+
+test('a peer is removed after five silent seconds', async () => {
+  const pool = new Pool();
+  const client = pool.client();
+  const [a] = [await pool.start('a'), await pool.start('b', client)];
+  await pool.pass(20);
+  client.isFrozen = true;
+  await pool.pass(5);
+  assert.deepEqual(a.events, ['member-join b']);
+  await pool.pass(1);
+  assert.deepEqual(a.events, ['member-join b', 'member-failed b']);
+});
+
+test('the newer process wins a duplicate ID, and the older one returns when it stops', async () => {
+  const pool = new Pool();
+  const [a, older] = [await pool.start('a'), await pool.start('b')];
+  await pool.pass(1);
+  const newer = await pool.start('b');
+  await pool.pass(20);
+  a.bus.send('b', new Uint8Array(1));
+  await setImmediate();
+  await newer.bus.stop(1_000);
+  assert.deepEqual([older.lengths, newer.lengths], [[], [1]]);
+  assert.deepEqual(
+    [older.events, newer.events],
+    [['member-join a', 'duplicate-id', 'member-failed a'], ['member-join a']],
+  );
+  await pool.pass(6);
+  assert.deepEqual(memberCounts(a, older), [2, 2]);
+});
+
+test('each outage causes one error, one report after 10 s, and one when it ends', async () => {
+  const pool = new Pool();
+  const a = await pool.start('a');
+  for (const fail of [() => pool.server.crash(), () => Object.assign(pool.server, { state: 'silent' })]) {
+    fail();
+    await pool.pass(9);
+    assert.deepEqual(a.events.splice(0), ['unreachable']);
+    await pool.pass(1);
+    assert.deepEqual(a.events.splice(0), ['stalled']);
+    await pool.pass(100);
+    pool.server = new FakeServer();
+    await pool.pass(32);
+    assert.deepEqual([a.events.splice(0), pool.server.connections.size], [['resumed'], 2]);
+  }
+  pool.server.crash();
+  pool.server = new FakeServer();
+  await pool.pass(20);
+  assert.deepEqual(a.events, ['unreachable']);
+  await a.bus.stop(1_000);
+  assert.deepEqual([pool.server.connections.size, pool.clock.pendingTimers], [0, 0]);
+});
+
+test('a cache without a logger or listener warns of each long outage and of its end', async (context) => {
+  const warn = context.mock.method(process, 'emitWarning', () => {});
+  const codes = (): unknown[] => warn.mock.calls.map((call) => (call.arguments[1] as { code: string }).code);
+  const pool = new Pool();
+  pool.server.crash();
+  const cache = await createCache({ bus: redisBus(pool.client()), clock: pool.clock });
+  for (let outage = 0; outage < 3; outage++) {
+    pool.server.crash();
+    await pool.pass(30);
+    pool.server = new FakeServer();
+    await pool.pass(3);
+  }
+  const outage = ['unreachable', 'replication-resumed'];
+  assert.deepEqual(codes(), ['join-failed', 'replication-resumed', ...outage, ...outage]);
+  await cache.close({ timeout: 0 });
+});
+
+test('the bus reaches the new primary whichever Sentinel is silent', async () => {
+  const sentinels = ['s0', 's1', 's2'].map((host) => ({ host }));
+  for (const { host: lostHost } of sentinels) {
+    const pool = new Pool();
+    const first = pool.server;
+    const client = new FakeClient((options) => (options.sentinels![0]!.host === lostHost ? first : pool.server), {
+      sentinels,
+    });
+    const nodes = [await pool.start('a', client), await pool.start('b', client)];
+    first.state = 'silent';
+    pool.server = new FakeServer();
+    await pool.pass(15);
+    assert.deepEqual(memberCounts(...nodes), [2, 2], lostHost);
+  }
+});
+
+test('the bus connects to a server that needs 20 s for each connection', async () => {
+  const pool = new Pool();
+  const slow = new FakeClient(() => new Promise((resolve) => pool.clock.after(20_000, () => resolve(pool.server))));
+  const nodes = [await pool.start('a', slow), await pool.start('b')];
+  await pool.pass(45);
+  assert.deepEqual(memberCounts(...nodes), [2, 2]);
+});
+
+test('the bus leaves a former primary once the endpoint has moved, although its connection still works', async () => {
+  const pool = new Pool();
+  const a = await pool.start('a');
+  const former = pool.server;
+  former.role = 'slave';
+  await pool.pass(12);
+  pool.server = new FakeServer();
+  const b = await pool.start('b');
+  await pool.pass(5);
+  assert.deepEqual([a.events, memberCounts(a, b), former.connections.size], [['member-join b'], [2, 2], 0]);
+});
+
+test("the bus follows the application's client to another server, and stays if it is the same server", async () => {
+  const pool = new Pool();
+  const client = pool.client();
+  const [a] = [await pool.start('a', client), await pool.start('b')];
+  client.emit('ready');
+  await pool.pass(10);
+  assert.deepEqual([a.events.splice(0), pool.server.connections.size], [['member-join b'], 4]);
+  pool.server = new FakeServer();
+  await pool.start('c');
+  client.emit('ready');
+  await pool.pass(5);
+  assert.deepEqual(a.events, ['member-failed b', 'member-join c']);
+});
+
+test('the bus changes to another node of a cluster if its node fails or is removed', async () => {
+  const pool = new Pool();
+  const servers = [new FakeServer(), new FakeServer(), new FakeServer()];
+  const clients = servers.map((server, i) => new FakeClient(() => server, { host: `n${i}` }));
+  const cluster = Object.assign(pool.client(), { nodes: () => [...clients].reverse() });
+  const connections = (): number[] => servers.map((server) => server.connections.size);
+  await pool.start('a', cluster);
+  assert.deepEqual(connections(), [2, 0, 0]);
+  servers[0]!.crash();
+  await pool.pass(1);
+  assert.deepEqual(connections(), [0, 2, 0]);
+  clients.splice(0, 2);
+  await pool.pass(5);
+  assert.deepEqual(connections(), [0, 0, 2]);
+});
+
+test('Redis buffers little when all instances write at once, and each receives everything in order', async () => {
+  for (const [count, largeBytes] of [
+    [2, 6 * mebibyte],
+    [8, 300_000],
+    [20, 30_000],
+  ] as const) {
+    const pool = new Pool();
+    const nodes: Node[] = [];
+    for (let i = 0; i < count; i++) nodes.push(await pool.start(`n${i}`));
+    const [first, ...others] = nodes;
+    for (const { bus } of others) bus.broadcast(new Uint8Array(largeBytes));
+    const lengths = [1, 2, largeBytes + 1, 3, largeBytes - 1, 4];
+    for (const length of lengths) first!.bus.broadcast(new Uint8Array(length));
+    await setImmediate();
+    assert.ok(pool.server.peakBytes < 6 * mebibyte, `${pool.server.peakBytes} bytes for ${count} instances`);
+    assert.equal(first!.lengths.length, count - 1);
+    for (const node of others)
+      assert.deepEqual(
+        node.lengths.filter((length) => length !== largeBytes),
+        lengths,
+      );
+  }
+});
+
+test('a frozen instance neither delays the others nor collects their writes in Redis', async () => {
+  const pool = new Pool();
+  const frozen = pool.client();
+  const [a, b] = [await pool.start('a'), await pool.start('b'), await pool.start('c', frozen, new HandClock())];
+  frozen.isFrozen = true;
+  for (let i = 1; i <= 300; i++) {
+    a.bus.broadcast(new Uint8Array(50_000));
+    await (i % 20 === 0 ? pool.pass(1) : setImmediate());
+    assert.equal(b.lengths.length, i);
+  }
+  assert.ok(pool.server.peakBytes < 2 * mebibyte, `${pool.server.peakBytes} bytes`);
+});
+
+test('ordinary writes are published once, however many instances receive them', async () => {
+  const pool = new Pool();
+  const [a, b] = [await pool.start('a'), await pool.start('b'), await pool.start('c'), await pool.start('d')];
+  pool.server.published.length = 0;
+  for (let i = 0; i < 500; i++) {
+    a.bus.broadcast(new Uint8Array(1_000));
+    await setImmediate();
+  }
+  assert.equal(b.lengths.length, 500);
+  assert.ok(pool.server.published.length < 550, `${pool.server.published.length} commands`);
+});

@@ -1,0 +1,62 @@
+import { stalledSeconds } from '../bus/bus.js';
+import { CacheError } from '../errors.js';
+import { readHostPort } from './endpoint.js';
+import { isolationMessage, type PeerFault } from './join-fault.js';
+
+export interface PeerFaultsSetup {
+  /** The `peers` option, with its port ranges expanded. */
+  readonly peers: readonly string[];
+  readonly onIsolated: (error: CacheError) => void;
+  readonly onReconnected: (message: string) => void;
+}
+
+/**
+ * Tracks why the addresses in `peers` do not respond. The workers of one machine find each other through their port
+ * range, so having members does not prove that the other machines are reachable.
+ */
+export class PeerFaults {
+  readonly #setup: PeerFaultsSetup;
+  /** The latest failure of each address that has not responded since. */
+  readonly byAddress: Map<string, PeerFault> = new Map();
+  /** The addresses whose latest attempt led to a node, which may be this node. */
+  readonly #responding = new Set<string>();
+  #isolatedSeconds = 0;
+
+  constructor(setup: PeerFaultsSetup) {
+    this.#setup = setup;
+  }
+
+  /** Records a failure. Returns false if it is only an unused port of the `listen` range, which is normal. */
+  failed(address: string, fault: PeerFault): boolean {
+    this.#responding.delete(address);
+    if (fault.reason === 'not-listening' && !this.#setup.peers.includes(address)) return false;
+    this.byAddress.set(address, fault);
+    return true;
+  }
+
+  found(address: string): void {
+    this.byAddress.delete(address);
+    this.#responding.add(address);
+  }
+
+  /** Call this once a second with the addresses of all members, this node first. */
+  tick([localAddress, ...memberAddresses]: readonly string[]): void {
+    const localHost = hostOf(localAddress!);
+    const remoteMember = memberAddresses.find((address) => hostOf(address) !== localHost);
+    if (remoteMember !== undefined) {
+      if (this.#isolatedSeconds >= stalledSeconds)
+        this.#setup.onReconnected(`replication with other machines has resumed: found a node at ${remoteMember}`);
+      this.#isolatedSeconds = 0;
+      return;
+    }
+    // No member is on another machine, so a host that responds is another name of this machine.
+    const localHosts = new Set([localHost, ...[...this.#responding].map(hostOf)]);
+    const faults = new Map([...this.byAddress].filter(([address]) => !localHosts.has(hostOf(address))));
+    if (faults.size > 0 && ++this.#isolatedSeconds === stalledSeconds)
+      this.#setup.onIsolated(new CacheError('unreachable', isolationMessage(faults)));
+  }
+}
+
+function hostOf(address: string): string | undefined {
+  return readHostPort(address)?.host;
+}
