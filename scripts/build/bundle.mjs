@@ -184,6 +184,13 @@ await build({ ...serverAsModule, ...testing, chunkNames: 'testing-[name]-[hash]'
 
 await bundleThread(build, common, built);
 
+// The edge runtime of Next.js cannot load the chunks that the other modules share.
+await build({
+  ...common,
+  entryPoints: { 'bcache-next-edge': built('bcache/dist/adapters/next-edge.js') },
+  format: 'esm',
+});
+
 // The worker thread of the log gets a bundle of its own, without the rest of the server.
 await build({ ...common, entryPoints: { 'write-worker': built('raft/dist/disk/write-worker.js') }, format: 'esm' });
 

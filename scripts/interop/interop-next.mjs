@@ -2,7 +2,7 @@
 // app, and two servers with connected caches serve it. Both servers must serve what one of them has rendered, fetched
 // or resized. After a revalidation on one server, both must render again. Next.js has 370 MB, so it is not a
 // dependency: this script installs it into a temporary folder, or into the folder in `INTEROP_KEEP` (see packed.mjs).
-// next-deployment.mjs then deploys a second build of each app.
+// next-deployment.mjs then deploys a second build of each app, which the other bundler has built.
 // `--quick` builds only the app of the recipe. The last line is `N passed, M failed`.
 import { spawn } from 'node:child_process';
 import { cpSync, readdirSync, readFileSync, rmSync } from 'node:fs';
@@ -11,6 +11,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { eventually, freePort } from '@dcache/testing';
 import { checkDeployment, deploymentFiles, keepRelease } from './next-deployment.mjs';
+import { siteFiles } from './next-site.mjs';
 import { installPacked, isInstallOnly, run, writeFiles } from './packed.mjs';
 
 /** The recipe of docs/recipes.md. */
@@ -80,6 +81,12 @@ export async function GET(request) { revalidateTag('data', { expire: 0 }); retur
   },
 };
 
+/** `cacheComponents`, which the recipe sets, does not allow edge routes. */
+const sites = {
+  recipe: { interceptor: 'middleware', hasEdgeRoute: false, bundlers: { v1: 'turbopack', v2: 'webpack' } },
+  cacheHandler: { interceptor: 'proxy', hasEdgeRoute: true, bundlers: { v1: 'webpack', v2: 'turbopack' } },
+};
+
 let folder;
 let failed = 0;
 let passed = 0;
@@ -92,7 +99,8 @@ try {
   const chosen = process.argv.includes('--quick') ? { recipe: apps.recipe } : apps;
   for (const [name, files] of Object.entries(isInstallOnly ? {} : chosen)) {
     console.log(`${name}:`);
-    for (const old of ['app', 'public', 'recipe', '.next']) rmSync(join(folder, old), { recursive: true, force: true });
+    for (const old of ['app', 'public', 'recipe', '.next', 'middleware.js', 'proxy.js'])
+      rmSync(join(folder, old), { recursive: true, force: true });
     if (name === 'recipe') {
       cpSync(recipe, join(folder, 'recipe'), { recursive: true });
       cpSync(join(recipe, 'app'), join(folder, 'app'), { recursive: true });
@@ -110,7 +118,7 @@ try {
       await checkImages(...both);
     }
     for (const { process: server } of both) server.kill('SIGKILL');
-    await checkDeployment({ v1, v2: build(name, 'v2') }, launch, say);
+    await checkDeployment({ v1, v2: build(name, 'v2') }, sites[name], launch, say);
   }
 } finally {
   for (const server of servers) server.kill('SIGKILL');
@@ -120,12 +128,13 @@ console.log(`${passed} passed, ${failed} failed`);
 process.exit(failed > 0 ? 1 : 0);
 
 function build(name, version) {
-  writeFiles(folder, deploymentFiles(version, name === 'recipe'));
+  const bundler = sites[name].bundlers[version];
+  writeFiles(folder, { ...deploymentFiles(version, name === 'recipe'), ...siteFiles(sites[name], bundler) });
   // All workers get the same listen address, as from the environment of an app.
   const env = { CACHE_LISTEN: buildAddress, NEXT_TELEMETRY_DISABLED: '1', BUILD_TOKEN: '1', RELEASE: version };
-  const output = run('sh', ['-c', 'npx next build 2>&1'], folder, env);
+  const output = run('sh', ['-c', `npx next build --${bundler} 2>&1`], folder, env);
   if (/warning/i.test(output)) console.log(output);
-  say(`${version} builds without a warning`, !/warning/i.test(output));
+  say(`${version} builds with ${bundler} without a warning`, !/warning/i.test(output));
   return keepRelease(folder);
 }
 

@@ -5,6 +5,7 @@ import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { eventually, freePort } from '@dcache/testing';
+import { checkSite } from './next-site.mjs';
 import { underRequests } from './under-requests.mjs';
 
 /** Outside the project, so that a standalone server cannot use the project's node_modules. */
@@ -51,8 +52,8 @@ export function keepRelease(project) {
   return release;
 }
 
-/** `builds` has the directories of `v1` and `v2`. `launch(args, cwd, env)` starts a server. */
-export async function checkDeployment(builds, launch, say) {
+/** `builds` has the directories of `v1` and `v2`, and `site` describes them. `launch(args, cwd, env)` starts a server. */
+export async function checkDeployment(builds, site, launch, say) {
   const first = await freePort({ count: 4 });
   const serving = [];
   const start = async (version, directory = copyOf(builds[version])) => {
@@ -80,6 +81,7 @@ export async function checkDeployment(builds, launch, say) {
     const fresh = await start('v2');
     for (const server of [old[0], fresh])
       say(`${server.version} serves its prerendered pages`, await allFrom('build', server, [...changed, '/stale']));
+    await checkSite([old[0], fresh], site, say);
     for (const path of ['/change', '/api/change'])
       await fetch(`http://127.0.0.1:${old[0].port}${path}`, { method: 'POST' });
     for (const server of [old[0], fresh]) {

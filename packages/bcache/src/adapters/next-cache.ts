@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { Namespace } from '../api/namespace.js';
+import type { Namespace } from '../api/namespace.js';
 import { type Duration, exactMs } from '../arguments/duration.js';
 import { createCache } from '../cache.js';
 import { networkOptionNames } from '../net/options.js';
@@ -19,6 +19,16 @@ export interface NextCache {
 /** The open caches by source, so that an application's two handlers share one cache. */
 const cachesBySource = new WeakMap<NextCacheSource, Promise<NextCache>>();
 
+/** A cache that was opened from options, and the copy of this module that opened it. */
+interface SharedCache {
+  readonly optionsText: string;
+  readonly opener: object;
+  readonly cachePromise: Promise<NextCache>;
+}
+
+/** Next.js bundles further copies of the handlers, for example into a proxy. All copies in a process share this list. */
+const sharedCachesKey: unique symbol = Symbol.for('bcache.next.caches');
+
 const hourMs = 3_600_000;
 const dayMs = 24 * hourMs;
 /** The entries of a build expire if no server reads them for this long. That removes the entries of retired builds. */
@@ -34,15 +44,42 @@ export function isNextWorker(): boolean {
  * Returns the cache for a handler. Workers are short-lived and must not use the site's data, so their cache is local.
  */
 export function openNextCache(source: NextCacheSource): Promise<NextCache> {
-  const cachePromise = cachesBySource.get(source) ?? open(source);
+  const cachePromise = cachesBySource.get(source) ?? (isCache(source) ? adopt(source) : findOrOpen(source));
   // The callers of the handler receive this error.
   cachePromise.catch(() => {});
   cachesBySource.set(source, cachePromise);
   return cachePromise;
 }
 
-async function open(source: NextCacheSource): Promise<NextCache> {
-  if (source instanceof Namespace) return { cache: source, tags: new NextTags(source), synced: Promise.resolve() };
+/** `instanceof` would not recognize a cache from another copy of this module. */
+function isCache(source: NextCacheSource): source is Namespace<unknown> {
+  return 'namespace' in source && typeof source.namespace === 'function';
+}
+
+async function adopt(cache: Namespace<unknown>): Promise<NextCache> {
+  return { cache, tags: new NextTags(cache), synced: Promise.resolve() };
+}
+
+/** Returns this process's cache with equal options, opening it if necessary. */
+function findOrOpen(options: CacheOptions): Promise<NextCache> {
+  const scope = globalThis as { [sharedCachesKey]?: SharedCache[] };
+  scope[sharedCachesKey] ??= [];
+  const isData = (value: unknown): boolean => Object(value) !== value || (Array.isArray(value) && value.every(isData));
+  const optionsText = JSON.stringify(
+    Object.entries(options).map(([name, value]) => [name, isData(value) ? String(value) : {}]),
+  );
+  // Objects such as a bus cannot be compared. Each bundle creates its own, but within one bundle they mean another cache.
+  const isComparable = Object.values(options).every(isData);
+  const shared = scope[sharedCachesKey].find(
+    (other) => other.optionsText === optionsText && (isComparable || other.opener !== cachesBySource),
+  );
+  if (shared !== undefined) return shared.cachePromise;
+  const cachePromise = open(options);
+  scope[sharedCachesKey].push({ optionsText, opener: cachesBySource, cachePromise });
+  return cachePromise;
+}
+
+async function open(source: CacheOptions): Promise<NextCache> {
   const localOptions = Object.entries(source).filter(([name]) => !(name in networkOptionNames || name === 'bus'));
   const root = await createCache(isNextWorker() ? Object.fromEntries(localOptions) : source);
   const cache = root.namespace('next');

@@ -1,0 +1,37 @@
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { MemoryHub } from '../bus/memory-bus.js';
+import { createCache } from '../cache.js';
+import { openNextCache } from './next-cache.js';
+
+/** A second copy of the module, as in the bundle of a proxy. */
+const copy: { openNextCache: typeof openNextCache } = await import(`${import.meta.resolve('./next-cache.js')}?copy`);
+
+test('all copies of the handlers in a process share the cache that has their options', async () => {
+  const first = await openNextCache({ cluster: 'shop', maxKeys: 10 });
+  for (const open of [openNextCache, copy.openNextCache]) {
+    assert.equal(await open({ cluster: 'shop', maxKeys: 10 }), first);
+    assert.notEqual(await open({ cluster: 'blog', maxKeys: 10 }), first);
+  }
+  const withBus = await openNextCache({ bus: new MemoryHub().bus('a') });
+  assert.equal(await copy.openNextCache({ bus: new MemoryHub().bus('a') }), withBus);
+  assert.notEqual(await openNextCache({ bus: new MemoryHub().bus('a') }), withBus);
+  const own = await createCache();
+  assert.equal((await copy.openNextCache(own)).cache, own);
+});
+
+test('the edge runtime gets handlers that import nothing', async () => {
+  const args = [
+    '--conditions=edge-light',
+    '--input-type=module',
+    '-e',
+    "console.log(import.meta.resolve('bcache/next'))",
+  ];
+  const url = execFileSync(process.execPath, args, { encoding: 'utf8' }).trim();
+  assert.doesNotMatch(readFileSync(new URL(url), 'utf8'), /^(import|export .* from) /m);
+  const edge = await import(url);
+  assert.deepEqual(Object.keys(edge), Object.keys(await import('./next.js')));
+  assert.equal(await new (edge.nextIsrCacheHandler({}))().get('key'), null);
+});
