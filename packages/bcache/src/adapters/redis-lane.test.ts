@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { decodeFrame, encodeFrame, type Frame } from './redis-frame.js';
 import { Assembler, Lane } from './redis-lane.js';
 
-const windowBytes = (2 << 20) + 1_000;
+const pace = { windowBytes: (2 << 20) + 1_000, partBytes: 1 << 18, probeBytes: 1 << 19 };
 const instance = '0123456789abcdef';
 
 test('frames keep their encoding, and truncated headers are invalid', () => {
@@ -26,22 +26,20 @@ test('frames keep their encoding, and truncated headers are invalid', () => {
 
 test('a lane pauses without acknowledgments, and recovers from lost frames without mixing messages', () => {
   const frames: Frame[] = [];
-  const lane = new Lane(
-    0,
-    () => windowBytes,
-    (frame) => frames.push(frame),
-  );
+  const lane = new Lane(0, (frame) => frames.push(frame));
   const messages = Array.from({ length: 3 }, () => randomBytes(1 << 20));
-  for (const message of messages) assert.ok(lane.send(message));
+  for (const message of messages) assert.ok(lane.add(message, 'direct'));
+  lane.drain(pace);
   const parts = frames.splice(0).filter((frame) => 'bytes' in frame);
   assert.equal(parts.length, 8);
   // The end of the first message, the start of the second and all probes are lost.
   frames.push(...parts.slice(0, 2), ...parts.slice(6));
-  lane.tick(0);
+  lane.tick();
   const assembler = new Assembler();
   const received: (Uint8Array | undefined)[] = [];
   for (const frame of frames) {
     if (frame.kind === 'probe') lane.acknowledge(frame.position);
+    lane.drain(pace);
     if ('bytes' in frame) received.push(assembler.add(instance, frame));
   }
   assert.deepEqual(
@@ -56,23 +54,23 @@ test('a part that extends beyond its message is invalid', () => {
 });
 
 test('a lane ignores the acknowledgment of data that it has not sent', () => {
-  const lane = new Lane(
-    0,
-    () => windowBytes,
-    () => {},
-  );
-  lane.send(new Uint8Array(3 << 20));
+  const lane = new Lane(0, () => {});
+  lane.add(new Uint8Array(3 << 20), 'direct');
+  lane.drain(pace);
   lane.acknowledge(1 << 30);
+  lane.drain(pace);
   assert.equal(lane.isEmpty, false);
 });
 
 test('a full lane accepts only eight more large messages', () => {
-  const lane = new Lane(
-    0,
-    () => windowBytes,
-    () => {},
-  );
+  const lane = new Lane(0, () => {});
   const message = new Uint8Array(3 << 20);
-  const accepted = Array.from({ length: 20 }, () => lane.send(message)).filter(Boolean);
+  const accepted = Array.from({ length: 20 }, () => lane.add(message, 'direct')).filter(Boolean);
   assert.equal(accepted.length, 1 + 8);
+});
+
+test('a lane that is full of broadcasts still accepts messages for its peer', () => {
+  const lane = new Lane(0, () => {});
+  const accepted = (['broadcast', 'broadcast', 'direct'] as const).map((kind) => lane.add(new Uint8Array(1), kind));
+  assert.deepEqual(accepted, [true, false, true]);
 });

@@ -1,6 +1,7 @@
 import type { Frame, Part } from './redis-frame.js';
 
-const maxPartBytes = 256 * 1024;
+/** A message for one peer counts as large above this size. */
+const largeBytes = 256 * 1024;
 /** The approximate size of the headers that the bus and Redis add to a message. */
 export const envelopeBytes = 96;
 /** Approximate memory overhead per queued message. */
@@ -11,28 +12,39 @@ const overheadBytes = 256;
  */
 const exemptMessages = 8;
 
+/** How a lane may send at the moment. */
+export interface Pace {
+  /** The limit of unacknowledged data. */
+  readonly windowBytes: number;
+  readonly partBytes: number;
+  /** The lane asks for an acknowledgment each time it has sent this much. */
+  readonly probeBytes: number;
+}
+
+/** Each kind has its own limit, so that a burst of broadcasts cannot displace the messages that repair its losses. */
+type QueueKind = 'broadcast' | 'direct' | 'exempt';
+
 /**
  * The send queue for one peer. Pub/sub has no flow control, so the lane splits messages into parts, and pauses until the
  * receiver has acknowledged the earlier parts.
  */
 export class Lane {
-  readonly #maxBytes: number;
-  readonly #windowBytes: () => number;
+  readonly #limits: Readonly<Record<QueueKind, number>>;
   readonly #publish: (frame: Frame) => void;
-  readonly #queue: { readonly bytes: Uint8Array; readonly isExempt: boolean }[] = [];
-  #nonExemptBytes = 0;
-  #exemptCount = 0;
+  readonly #queue: { readonly bytes: Uint8Array; readonly kind: QueueKind; readonly cost: number }[] = [];
+  /** The queued bytes of each kind, or the number of messages for `exempt`. */
+  readonly #used: Record<QueueKind, number> = { broadcast: 0, direct: 0, exempt: 0 };
   /** How many bytes of the first queued message have been sent. */
   #offset = 0;
   /** Byte positions in the lane's output: how far it has sent, asked for an acknowledgment, and received one. */
   #sentPosition = 0;
   #probedPosition = 0;
   #acknowledgedPosition = 0;
+  /** The ticks since the last acknowledgment at which a probe was unanswered. */
+  #unansweredTicks = 0;
 
-  /** `maxBytes` limits the queue. `windowBytes` returns the current limit of unacknowledged data. */
-  constructor(maxBytes: number, windowBytes: () => number, publish: (frame: Frame) => void) {
-    this.#maxBytes = maxBytes;
-    this.#windowBytes = windowBytes;
+  constructor(maxBytes: number, publish: (frame: Frame) => void) {
+    this.#limits = { broadcast: maxBytes, direct: maxBytes, exempt: exemptMessages - 1 };
     this.#publish = publish;
   }
 
@@ -44,43 +56,40 @@ export class Lane {
     return this.#sentPosition - this.#acknowledgedPosition;
   }
 
-  /** Queues a message. Returns false if the queue is full. Only a message for this peer alone can be exempt. */
-  send(bytes: Uint8Array, isBroadcast = false): boolean {
-    const isExempt = !isBroadcast && bytes.length > maxPartBytes && this.#exemptCount < exemptMessages;
-    if (isExempt) this.#exemptCount++;
-    else if (this.#nonExemptBytes > this.#maxBytes) return false;
-    else this.#nonExemptBytes += bytes.length + overheadBytes;
-    this.#queue.push({ bytes, isExempt });
-    if (this.#queue.length === 1) this.#drain();
+  /** Whether the receiver has acknowledged nothing for a whole tick. */
+  get isStalled(): boolean {
+    return this.#unansweredTicks > 1;
+  }
+
+  /** Queues a message for `drain`. Returns false if the queue is full. */
+  add(bytes: Uint8Array, audience: 'broadcast' | 'direct'): boolean {
+    const hasRoom = (kind: QueueKind): boolean => this.#used[kind] <= this.#limits[kind];
+    const kind = audience === 'direct' && bytes.length > largeBytes && hasRoom('exempt') ? 'exempt' : audience;
+    if (!hasRoom(kind)) return false;
+    const cost = kind === 'exempt' ? 1 : bytes.length + overheadBytes;
+    this.#used[kind] += cost;
+    this.#queue.push({ bytes, kind, cost });
     return true;
   }
 
   acknowledge(position: number): void {
-    if (position <= this.#sentPosition) this.#acknowledgedPosition = Math.max(this.#acknowledgedPosition, position);
-    this.#drain();
+    if (position > this.#sentPosition) return;
+    this.#acknowledgedPosition = Math.max(this.#acknowledgedPosition, position);
+    this.#unansweredTicks = 0;
   }
 
-  /**
-   * Probes the receiver if messages are waiting, or if more than `idleBytes` are unacknowledged. Call it periodically,
-   * because a probe or its acknowledgment can be lost.
-   */
-  tick(idleBytes: number): void {
-    if (!this.isEmpty || this.unacknowledgedBytes > idleBytes) this.#probe();
-  }
-
-  /** Asks the receiver to acknowledge everything sent so far. */
-  #probe(): void {
-    this.#probedPosition = this.#sentPosition;
-    this.#publish({ kind: 'probe', position: this.#sentPosition });
+  /** Repeats an unanswered probe. Call it periodically, because a probe or its acknowledgment can be lost. */
+  tick(): void {
+    if (this.#acknowledgedPosition >= this.#probedPosition) return;
+    this.#unansweredTicks++;
+    this.#probe();
   }
 
   /** Publishes queued parts until the window is full. All parts of a message carry the position at which it starts. */
-  #drain(): void {
-    const windowBytes = this.#windowBytes();
-    const partBytes = Math.min(maxPartBytes, Math.ceil(windowBytes / 2));
+  drain({ windowBytes, partBytes, probeBytes }: Pace): void {
     let completedCount = 0;
     while (completedCount < this.#queue.length) {
-      const { bytes: message, isExempt } = this.#queue[completedCount]!;
+      const { bytes: message, kind, cost } = this.#queue[completedCount]!;
       const offset = this.#offset;
       const bytes = message.subarray(offset, offset + partBytes);
       if (this.unacknowledgedBytes + bytes.length > windowBytes) {
@@ -95,13 +104,17 @@ export class Lane {
         this.#offset = 0;
         // Count the headers too, so that the window also limits the number of small messages.
         this.#sentPosition += envelopeBytes;
-        if (isExempt) this.#exemptCount--;
-        else this.#nonExemptBytes -= message.length + overheadBytes;
+        this.#used[kind] -= cost;
       }
-      // Ask twice per window, so that the lane rarely has to pause.
-      if (this.#sentPosition - this.#probedPosition >= windowBytes / 2) this.#probe();
+      if (this.#sentPosition - this.#probedPosition >= probeBytes) this.#probe();
     }
     if (completedCount > 0) this.#queue.splice(0, completedCount);
+  }
+
+  /** Asks the receiver to acknowledge everything sent so far. */
+  #probe(): void {
+    this.#probedPosition = this.#sentPosition;
+    this.#publish({ kind: 'probe', position: this.#sentPosition });
   }
 }
 

@@ -226,6 +226,17 @@ test('a frozen instance neither delays the others nor collects their writes in R
   assert.ok(pool.server.peakBytes < 2 * mebibyte, `${pool.server.peakBytes} bytes`);
 });
 
+test('several frozen instances delay a large write by at most two seconds', async () => {
+  const pool = new Pool();
+  const frozen = pool.client();
+  for (const id of ['c', 'd', 'e']) await pool.start(id, frozen, new HandClock());
+  const [a, b] = [await pool.start('a'), await pool.start('b')];
+  frozen.isFrozen = true;
+  a.bus.broadcast(new Uint8Array(4 * mebibyte));
+  await pool.pass(2);
+  assert.deepEqual(b.lengths, [4 * mebibyte]);
+});
+
 test('ordinary writes are published once, however many instances receive them', async () => {
   const pool = new Pool();
   const [a, b] = [await pool.start('a'), await pool.start('b'), await pool.start('c'), await pool.start('d')];
