@@ -2,9 +2,9 @@ import { ArgumentError, type Known, show } from '@dcache/base';
 import { showRedacted } from '../arguments/argument.js';
 import type { Duration } from '../arguments/duration.js';
 import type { SpaceMode } from '../core/memory/space.js';
-import { defaultOptionNames, type FillOptions, type SetOptions } from '../fill/options.js';
+import { type DefaultOptions, defaultOptionNames, type SetOptions } from '../fill/options.js';
 
-export interface NamespaceOptions extends Omit<FillOptions, 'signal' | 'tags'> {
+export interface NamespaceOptions extends DefaultOptions {
   /**
    * With `invalidate`, values stay on the node that loaded them, and a write invalidates the key on other nodes.
    * Default `replicate`.

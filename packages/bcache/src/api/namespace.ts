@@ -109,7 +109,9 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     options?: FillOptions | Duration,
   ): Promise<Filled<V, T> | undefined>;
   getOrSet(key: string, filler: Filler<V>, optionsOrTtl?: FillOptions | Duration): Promise<V | undefined> {
-    const options = toFillOptions(optionsOrTtl);
+    // `options` is undefined for a plain TTL, so that a hit does not pay for converting it.
+    const options = typeof optionsOrTtl === 'object' ? optionsOrTtl : undefined;
+    if (options?.forceRefresh) return this.#getOrSet(key, undefined, filler, options);
     let value: V | undefined;
     try {
       value = this.get(key);
@@ -118,8 +120,9 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     }
     // An invalid filler takes the slow path even on a hit, so that it is reported.
     const isHit = value !== undefined && typeof filler === 'function';
-    if (isHit && (options?.refreshAhead ?? this.defaults.refreshAhead) === 0) return Promise.resolve(value);
-    return this.#getOrSet(key, value, filler, options);
+    if (isHit && (options?.refreshAhead ?? this.defaults.refreshAhead) === 0 && options?.onOutcome === undefined)
+      return Promise.resolve(value);
+    return this.#getOrSet(key, value, filler, toFillOptions(optionsOrTtl));
   }
 
   /**
@@ -143,28 +146,23 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     if (typeof filler !== 'function')
       throw new ArgumentError(`the getOrSetMany filler must be a function, got ${kindOf(filler)}`);
     const fill = resolveFill(options, this.defaults, fillOptionNames, 'getOrSetMany');
-    const values = this.getMany(uniqueKeys);
+    const values = options?.forceRefresh ? new Map<string, V>() : this.getMany(uniqueKeys);
+    if (options?.onOutcome !== undefined) for (const key of values.keys()) options.onOutcome('hit', key);
     const missingKeys = uniqueKeys.filter((key) => !values.has(key));
     if (fill.refreshAhead > 0) this.driver.parts.loader.refreshManyAhead(this.space, [...values.keys()], filler, fill);
     if (missingKeys.length === 0) return values;
-    const loadedValues = await this.driver.parts.loader.loadMany(
-      this.space,
-      missingKeys,
-      filler,
-      fill,
-      options?.signal,
-    );
+    const loadedValues = await this.driver.parts.loader.loadMany(this.space, missingKeys, filler, fill, options);
     for (const [index, key] of missingKeys.entries())
       if (loadedValues[index] !== undefined) values.set(key, loadedValues[index]);
     // Restore the order of the requested keys.
     return new Map(uniqueKeys.flatMap((key) => (values.has(key) ? [[key, values.get(key)!]] : [])));
   }
 
-  /** Like `getOrSet`, but accepts only a TTL as its third argument. */
-  getWithFiller(key: string, filler: SureFiller<V>, ttl?: Duration): Promise<V>;
-  getWithFiller(key: string, filler: Filler<V>, ttl?: Duration): Promise<V | undefined>;
-  getWithFiller(key: string, filler: Filler<V>, ttl?: Duration): Promise<V | undefined> {
-    return this.getOrSet(key, filler, ttl === undefined ? {} : { ttl });
+  /** Like `getOrSet`, but the result always has the cache's value type. */
+  getWithFiller(key: string, filler: SureFiller<V>, options?: FillOptions | Duration): Promise<V>;
+  getWithFiller(key: string, filler: Filler<V>, options?: FillOptions | Duration): Promise<V | undefined>;
+  getWithFiller(key: string, filler: Filler<V>, options?: FillOptions | Duration): Promise<V | undefined> {
+    return this.getOrSet(key, filler, options);
   }
 
   /**
@@ -230,8 +228,9 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
       if (typeof filler !== 'function')
         throw new ArgumentError(`the getOrSet filler must be a function, got ${kindOf(filler)}`);
       const fill = resolveFill(options, this.defaults, fillOptionNames, 'getOrSet');
-      if (value === undefined) return this.driver.parts.loader.load(this.space, key, filler, fill, options?.signal);
+      if (value === undefined) return this.driver.parts.loader.load(this.space, key, filler, fill, options);
       if (fill.refreshAhead > 0) this.driver.parts.loader.refreshAhead(this.space, key, filler, fill);
+      options?.onOutcome?.('hit', key);
       return Promise.resolve(value);
     } catch (error) {
       return Promise.reject(error);

@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events';
 import { ArgumentError } from '@dcache/base';
 import { kindOf } from '../arguments/argument.js';
 import type { Reporter } from '../events/reporter.js';
@@ -95,6 +96,25 @@ export class Batch<V> {
     });
     for (const { key, settle } of members) settle(valuesPromise.then((values) => values.get(key)));
   }
+}
+
+/**
+ * Waits for the loads of all keys, and gives them a copy of the caller's signal. Each key adds a listener, which would
+ * cause a memory leak warning on the original.
+ */
+export function withSharedSignal<T>(
+  signal: AbortSignal | undefined,
+  startLoads: (signal: AbortSignal | undefined) => Promise<T>[],
+): Promise<T[]> {
+  if (signal === undefined) return Promise.all(startLoads(undefined));
+  signal.throwIfAborted();
+  const controller = new AbortController();
+  setMaxListeners(0, controller.signal);
+  const abort = (): void => controller.abort(signal.reason);
+  signal.addEventListener('abort', abort);
+  const loads = startLoads(controller.signal);
+  void Promise.allSettled(loads).then(() => signal.removeEventListener('abort', abort));
+  return Promise.all(loads);
 }
 
 /** Converts a filler's result to a map. Throws an `ArgumentError` if it has the wrong shape. */

@@ -10,6 +10,7 @@ type Call = (load: () => unknown, options: FillOptions) => Promise<unknown>;
 
 const methods: Record<string, (cache: Cache) => Call> = {
   getOrSet: (cache) => (load, options) => cache.getOrSet('k', load, options),
+  getWithFiller: (cache) => (load, options) => cache.getWithFiller('k', load, options),
   wrap: (cache) => (load, options) => cache.wrap(load, { ...options, key: () => 'k' })(),
   getOrSetMany: (cache) => async (load, options) =>
     (await cache.getOrSetMany(['k'], async () => new Map([['k', await load()]]), options)).get('k'),
@@ -63,6 +64,15 @@ const checks: Record<keyof FillOptions, (call: Call, cache: Cache, clock: HandCl
       await setImmediate();
       assert.equal(cache.get('k'), expected);
     }
+  },
+  async forceRefresh(call, cache) {
+    cache.set('k', 1);
+    assert.deepEqual([await call(() => 2, { forceRefresh: true }), cache.get('k')], [2, 2]);
+  },
+  async onOutcome(call) {
+    const outcomes: string[] = [];
+    for (let i = 0; i < 2; i++) await call(() => 1, { onOutcome: (outcome) => outcomes.push(outcome) });
+    assert.deepEqual(outcomes, ['filled', 'hit']);
   },
   async signal(call) {
     const controller = new AbortController();

@@ -3,7 +3,14 @@ import { checkKnownOptions, checkWellFormed, showRedacted } from '../arguments/a
 import type { Duration } from '../arguments/duration.js';
 import { versionSuffix } from '../arguments/version-mark.js';
 import { type Classes, type LoadFunction, registerFunction, serializeArguments } from './identity.js';
-import { checkTags, type Filler, type FillOptions, fillOptionNames } from './options.js';
+import {
+  type CallOptions,
+  callOptionNames,
+  checkTags,
+  type Filler,
+  type FillOptions,
+  fillOptionNames,
+} from './options.js';
 
 export interface WrapOptions<A extends readonly unknown[], V> extends Omit<FillOptions, 'ttl' | 'tags'> {
   /**
@@ -32,6 +39,8 @@ export interface Wrapped<A extends readonly unknown[], V> {
   (...args: A): Promise<V>;
   /** Deletes the cached result for these arguments on all nodes. Returns whether this node held a result. */
   delete(...args: A): boolean;
+  /** Returns the same function with options for single calls: `user.with({ forceRefresh: true })(7)`. */
+  with(options: CallOptions): (...args: A) => Promise<V>;
 }
 
 /** The namespace methods that `wrap` uses. */
@@ -81,9 +90,18 @@ export function wrapFunction<A extends readonly unknown[], V>(
       return result;
     };
   };
-  const wrapped = async (...args: A): Promise<V | undefined> =>
-    target.getOrSet(keyOf(...args), fillerOf(args), fillOptions);
-  return Object.assign(wrapped, { delete: (...args: A) => target.delete(keyOf(...args)) });
+  const callWith =
+    (given: FillOptions) =>
+    async (...args: A): Promise<V | undefined> =>
+      target.getOrSet(keyOf(...args), fillerOf(args), given);
+  return Object.assign(callWith(fillOptions), {
+    delete: (...args: A) => target.delete(keyOf(...args)),
+    with: (callOptions: CallOptions) => {
+      checkKnownOptions(callOptions, callOptionNames, 'with');
+      target.check(callOptions);
+      return callWith({ ...fillOptions, ...callOptions });
+    },
+  });
 }
 
 /**
