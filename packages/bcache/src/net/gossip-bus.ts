@@ -81,6 +81,7 @@ export class GossipBus implements Bus {
     this.#pool = new OwnPool(options.peers, this.#gossipPorts.length > 1, () => this.#serf);
     this.#peerFaults = new PeerFaults({
       peers: options.peers,
+      endpointsOf: (peer) => this.#seeker?.endpointsOf(peer) ?? [],
       onIsolated: (error) => {
         this.#handlers.error(error);
         this.#handlers.stalled?.(error);

@@ -9,6 +9,7 @@ function watch(peers: string[]): { faults: PeerFaults; pass: (seconds: number, m
   const reports: string[] = [];
   const faults = new PeerFaults({
     peers,
+    endpointsOf: (peer) => (peer === 'localhost:3' ? ['[::1]:3'] : []),
     onIsolated: ({ message }) => reports.push(message),
     onReconnected: (message) => reports.push(message),
   });
@@ -43,8 +44,9 @@ test('a machine that reaches only its own workers reports that after 10 s, and r
 });
 
 test('nothing is reported for a short outage, or if peers lists only this machine', () => {
-  const { faults, pass } = watch(['10.0.0.1:3', 'own-name:1', 'own-name:3', 'b:1']);
+  const { faults, pass } = watch(['10.0.0.1:3', 'own-name:1', 'own-name:3', 'localhost:3', 'b:1']);
   faults.failed('10.0.0.1:3', unused);
+  faults.failed('localhost:3', unused);
   faults.found('own-name:1');
   faults.failed('own-name:3', unused);
   assert.deepEqual(pass(60, workers), []);

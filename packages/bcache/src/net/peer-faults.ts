@@ -6,6 +6,8 @@ import { isolationMessage, type PeerFault } from './join-fault.js';
 export interface PeerFaultsSetup {
   /** The `peers` option, with its port ranges expanded. */
   readonly peers: readonly string[];
+  /** Returns the addresses to which a peer's host name has resolved. */
+  readonly endpointsOf: (peer: string) => readonly string[];
   readonly onIsolated: (error: CacheError) => void;
   readonly onReconnected: (message: string) => void;
 }
@@ -50,8 +52,10 @@ export class PeerFaults {
       return;
     }
     // No member is on another machine, so a host that responds is another name of this machine.
-    const localHosts = new Set([localHost, ...[...this.#responding].map(hostOf)]);
-    const faults = new Map([...this.byAddress].filter(([address]) => !localHosts.has(hostOf(address))));
+    const localHosts = new Set([localHost, '127.0.0.1', '::1', ...[...this.#responding].map(hostOf)]);
+    const isLocal = (address: string): boolean =>
+      [address, ...this.#setup.endpointsOf(address)].some((endpoint) => localHosts.has(hostOf(endpoint)));
+    const faults = new Map([...this.byAddress].filter(([address]) => !isLocal(address)));
     if (faults.size > 0 && ++this.#isolatedSeconds === stalledSeconds)
       this.#setup.onIsolated(new CacheError('unreachable', isolationMessage(faults)));
   }
