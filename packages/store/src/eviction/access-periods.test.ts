@@ -91,6 +91,14 @@ for (const eviction of ['s3fifo', 'volatile'] as const)
           reportedReads(store, 0, 10);
         });
 
+    test('each period has its own limit on repeated reports', () => {
+      const store = storeWith(300);
+      const threeReads = (): number[] => [1, 2, 3].map(() => reportedReads(store, 0, 300));
+      assert.deepEqual(threeReads(), [300, 0, 300]);
+      write(store, 1_000, 20);
+      assert.ok(threeReads()[2]! > 0);
+    });
+
     test('reads of all keys stop being reported while nothing is written', () => {
       const store = storeWith(capacity);
       for (let key = 0; key < 5 * capacity; key += 10) reportedReads(store, key % capacity, 10);
