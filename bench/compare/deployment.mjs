@@ -1,8 +1,9 @@
 // Starts the nodes and the application of a scenario. In a cluster, the application uses the first follower and the
-// subscriber uses the second follower, so that both survive the loss of the leader.
+// subscriber uses the second follower, so that both survive the loss of the leader. If that follower dies, the
+// subscriber uses the leader.
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
-import { connect } from 'node:net';
+import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { eventually, freePort } from '@dcache/testing';
 import { startWorker } from './calls.mjs';
@@ -13,6 +14,8 @@ import { memoryLimitOf } from './traffic.mjs';
 export function deploy(bench, scenario, lib, host) {
   return (isInProcess(scenario) ? startInstances : startServers)(bench, scenario, lib, host);
 }
+
+const subscribedNode = ({ condition }, nodes) => nodes.at(condition === 'dead-follower' ? 0 : -1);
 
 async function startApplication(bench, scenario, settings) {
   const application = startWorker('application.mjs');
@@ -35,7 +38,7 @@ async function startInstances(bench, scenario, lib, host) {
     return instances[statuses.findIndex(({ role }) => role === 'leader')];
   });
   const nodes = [leader, ...instances.filter((instance) => instance !== leader)];
-  return { nodes, application: nodes[1] ?? leader, subscriber: nodes.at(-1) };
+  return { nodes, application: nodes[1] ?? leader, subscriber: subscribedNode(scenario, nodes) };
 }
 
 async function startServers(bench, scenario, lib, host) {
@@ -47,11 +50,13 @@ async function startServers(bench, scenario, lib, host) {
   const nodes = await bench.cluster(flags, [], { count: scenario.nodes, bin: join(lib, 'dcache-bin.js') });
   for (const node of nodes)
     node.isReady = async () => (await fetch(`http://127.0.0.1:${node.rpc}/-/ready`, { method: 'HEAD' })).ok;
-  const proxy = hasProxy(scenario) ? await startProxy(bench, scenario, nodes) : undefined;
+  let proxy;
+  if (scenario.condition === 'distant-server') proxy = await startRelay(nodes[0].rpc);
+  else if (hasProxy(scenario)) proxy = await startProxy(bench, scenario, nodes);
   const application = await startApplication(bench, scenario, {
     lib,
     address: `${host}:${(proxy ?? nodes[1] ?? nodes[0]).rpc}`,
-    eventsAddress: `${host}:${nodes.at(-1).rpc}`,
+    eventsAddress: `${host}:${subscribedNode(scenario, nodes).rpc}`,
     isProxied: proxy !== undefined,
   });
   return { nodes, application, subscriber: application, proxy };
@@ -81,4 +86,20 @@ async function startProxy(bench, { api, condition }, nodes) {
     ),
   );
   return { rpc, addSuccessor: start, dropConnections: () => first.kill('SIGKILL') };
+}
+
+/** Relays bytes, with a delay once `delay` is called. Delayed packets would measure TCP's slow start instead. */
+async function startRelay(port) {
+  let delayMs = 0;
+  const relay = (from, to) => {
+    from.on('data', (bytes) => (delayMs > 0 ? setTimeout(() => to.write(bytes), delayMs) : to.write(bytes)));
+    from.on('error', () => {}).on('close', () => to.destroy());
+  };
+  const server = createServer({ noDelay: true }, (near) => {
+    const far = connect({ port, host: '127.0.0.1', noDelay: true });
+    relay(near, far);
+    relay(far, near);
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return { rpc: server.address().port, delay: (ms) => (delayMs = ms) };
 }

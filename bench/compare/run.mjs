@@ -41,8 +41,10 @@ async function prepare(scenario, lib) {
   await subscriber.call('subscribe');
   injectFault = {
     'link-delay': startDelays,
+    'distant-server': () => proxy.delay(between(70, 80)),
     'slow-storage': startDelays,
     'stalled-storage': () => setTimeout(startDelays(), syncMs / 2),
+    'dead-follower': () => nodes[2].child.kill('SIGKILL'),
     'killed-leader': () => nodes[0].child.kill('SIGKILL'),
     'stopped-leader': () => nodes[0].child.kill('SIGTERM'),
     'dropped-connection'() {

@@ -1,12 +1,12 @@
 // Generates the scenarios of a seed.
 import { SeededRandom } from '@dcache/base';
 
-const scenarioCount = 30;
+const scenarioCount = 33;
 const candidatesPerScenario = 300;
 
 export const dimensions = {
   api: ['client', 'redis', 'http', 'embedded', 'bcache'],
-  keys: ['hot', 'skewed', 'distinct'],
+  keys: ['hot', 'skewed', 'distinct', 'read-mostly', 'write-mostly', 'crawled'],
   values: ['small', 'medium', 'large'],
   state: ['empty', 'full'],
   storage: ['memory', 'disk'],
@@ -14,9 +14,11 @@ export const dimensions = {
   condition: [
     'healthy',
     'link-delay',
+    'distant-server',
     'load-balancer',
     'dropped-connection',
     'paused-follower',
+    'dead-follower',
     'killed-leader',
     'stopped-leader',
     'slow-storage',
@@ -24,12 +26,42 @@ export const dimensions = {
   ],
 };
 
+/** Regressions that need more values together than pairwise testing covers. Each seed has a scenario for each. */
+export const requiredCombinations = [
+  // The leader keeps its log for a member that stays dead.
+  {
+    api: 'redis',
+    keys: 'write-mostly',
+    values: 'small',
+    state: 'empty',
+    storage: 'memory',
+    condition: 'dead-follower',
+  },
+  // Reads of a large value queue behind a write.
+  {
+    api: 'client',
+    keys: 'read-mostly',
+    values: 'medium',
+    state: 'empty',
+    storage: 'memory',
+    condition: 'distant-server',
+  },
+  // A large write follows reads of all keys.
+  { api: 'redis', keys: 'crawled', values: 'small', nodes: 1, condition: 'healthy' },
+];
+
 /** Whether the nodes run inside the application's processes. */
 export const isInProcess = ({ api }) => api === 'embedded' || api === 'bcache';
 export const hasProxy = ({ condition }) => condition === 'load-balancer' || condition === 'dropped-connection';
 
 function isPossible(scenario) {
-  const { api, storage, nodes, condition } = scenario;
+  const { api, keys, values, state, storage, nodes, condition } = scenario;
+  // These patterns have their own value size, so `values` selects only their request rate.
+  if (keys === 'write-mostly' && values !== 'small') return false;
+  if (keys === 'read-mostly' && values !== 'medium') return false;
+  // The large write must fit into one value.
+  if (keys === 'crawled' && (state !== 'full' || values === 'large')) return false;
+  if (condition === 'distant-server') return nodes === 1 && values !== 'large' && !isInProcess(scenario);
   if (api === 'bcache' && storage === 'disk') return false;
   if (condition.endsWith('storage')) return storage === 'disk';
   if (isInProcess(scenario) && hasProxy(scenario)) return false;
@@ -44,11 +76,13 @@ function isPossible(scenario) {
 export function generateScenarios(seed) {
   const random = new SeededRandom(seed);
   const pick = ([dimension, values]) => [dimension, values[random.below(values.length)]];
-  const draw = () => Object.fromEntries(Object.entries(dimensions).map(pick));
+  const draw = (required) => ({ ...Object.fromEntries(Object.entries(dimensions).map(pick)), ...required });
   const uses = new Map();
   const novelty = (scenario) => pairsOf(scenario).reduce((sum, pair) => sum + 8 ** -(uses.get(pair) ?? 0), 0);
-  return Array.from({ length: scenarioCount }, () => {
-    const candidates = Array.from({ length: candidatesPerScenario }, draw).filter(isPossible);
+  return Array.from({ length: scenarioCount }, (_, at) => {
+    const candidates = Array.from({ length: candidatesPerScenario }, () => draw(requiredCombinations[at])).filter(
+      isPossible,
+    );
     const chosen = candidates.reduce((best, next) => (novelty(next) > novelty(best) ? next : best));
     for (const pair of pairsOf(chosen)) uses.set(pair, (uses.get(pair) ?? 0) + 1);
     return { ...chosen, name: Object.values(chosen).join('/'), seed: random.below(2 ** 30) };

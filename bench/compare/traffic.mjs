@@ -1,6 +1,7 @@
 // Generates the requests of a scenario, and sends them on a schedule.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SeededRandom } from '@dcache/base';
+import { crawl } from './crawl.mjs';
 
 /** A call that takes longer has failed, as far as the application's users are concerned. */
 export const timeoutMs = 2_000;
@@ -11,6 +12,11 @@ const scales = {
   small: { minBytes: 10, maxBytes: 20_000, rate: 350, capacity: 400 },
   medium: { minBytes: 5_000, maxBytes: 200_000, rate: 120, capacity: 150 },
   large: { minBytes: 100_000, maxBytes: 2_000_000, rate: 25, capacity: 40 },
+};
+/** The patterns with one key, a fixed mix, and one value size. */
+const fixedPatterns = {
+  'read-mostly': { gets: 70, sets: 1, bytes: 100_000 },
+  'write-mostly': { gets: 1, sets: 20, bytes: 26_000 },
 };
 const optionalCalls = ['getOrSet', 'touch', 'increment', 'setIfAbsent', 'getMany', 'setMany', 'delete'];
 
@@ -25,23 +31,33 @@ export class Traffic {
   #scale;
   #random;
   #bytes;
+  #fixed;
   #mix;
   #nextKey;
   #written = new Set();
+  /** The requests of the pattern `crawled`, which does not use the mix. */
+  #crawl;
 
-  constructor({ seed, values, keys }, api) {
+  constructor(scenario, api) {
+    const { seed, values, keys } = scenario;
     const random = new SeededRandom(seed);
     const repeated = (call, count) => Array(count).fill(call);
     this.#api = api;
     this.#scale = scales[values];
     this.#random = random;
-    this.#bytes = Buffer.alloc(this.#scale.maxBytes, 'value');
-    this.#mix = [
-      ...repeated('get', 4 + random.below(8)),
-      ...repeated('set', 2 + random.below(6)),
-      ...optionalCalls.flatMap((call) => repeated(call, api[call] && random.next() < 0.5 ? 1 + random.below(2) : 0)),
-    ];
+    this.#fixed = fixedPatterns[keys];
+    this.#bytes = Buffer.alloc(this.#fixed?.bytes ?? this.#scale.maxBytes, 'value');
+    this.#mix = this.#fixed
+      ? [...repeated('get', this.#fixed.gets), ...repeated('set', this.#fixed.sets)]
+      : [
+          ...repeated('get', 4 + random.below(8)),
+          ...repeated('set', 2 + random.below(6)),
+          ...optionalCalls.flatMap((call) =>
+            repeated(call, api[call] && random.next() < 0.5 ? 1 + random.below(2) : 0),
+          ),
+        ];
     this.#nextKey = this.#keyPattern(keys);
+    if (keys === 'crawled') this.#crawl = crawl(api, this.#scale, memoryLimitOf(scenario));
   }
 
   /** Fills the cache twice with keys that are never used again. Half of them are read first. */
@@ -86,6 +102,7 @@ export class Traffic {
 
   /** Resolves with a boolean for each key that the request has read. The first use of a key is always a `set`. */
   async #request() {
+    if (this.#crawl) return this.#crawl.next().value;
     const key = `key:${this.#nextKey()}`;
     const call = this.#written.has(key) ? this.#mix[this.#random.below(this.#mix.length)] : 'set';
     this.#written.add(key);
@@ -98,6 +115,7 @@ export class Traffic {
   #keyPattern(pattern) {
     const random = this.#random;
     const { capacity } = this.#scale;
+    if (this.#fixed) return () => 1;
     if (pattern !== 'distinct') {
       const count = pattern === 'hot' ? 1 + random.below(3) : capacity * this.#between(2, 50);
       return () => Math.floor(this.#between(1, count + 1));
@@ -115,6 +133,7 @@ export class Traffic {
   }
 
   #value() {
+    if (this.#fixed) return this.#bytes;
     return this.#bytes.subarray(0, this.#between(this.#scale.minBytes, this.#scale.maxBytes));
   }
 

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 
 const load = (name: string) => import(new URL(`../../../bench/compare/${name}.mjs`, import.meta.url).href);
 const { judge } = await load('verdict');
-const { dimensions, generateScenarios } = await load('scenarios');
+const { dimensions, generateScenarios, requiredCombinations } = await load('scenarios');
 const { Traffic } = await load('traffic');
 
 const worse = { failed: 50, hits: 85, events: 400, unready: 2_000, p99: 200, nodeCpu: 1_400, appMemory: 200 };
@@ -92,5 +92,13 @@ test('only reads that return a value count as hits', async () => {
     const api = { get: () => value, set: () => 'OK' };
     const { hits } = await new Traffic({ seed: 1, values: 'small', keys: 'hot' }, api).run(0.08);
     assert.equal(hits, value ? 100 : 0);
+  }
+});
+
+test('each seed has the combinations that pairwise testing would miss', () => {
+  for (const seed of [1, 2, 3]) {
+    const scenarios: Record<string, unknown>[] = generateScenarios(seed);
+    for (const required of requiredCombinations)
+      assert.ok(scenarios.some((one) => Object.entries(required).every(([name, value]) => one[name] === value)));
   }
 });
