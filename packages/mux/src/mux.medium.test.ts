@@ -329,3 +329,14 @@ test('the matchers do not read a long line again for each byte', async () => {
   // At most 1,024 bytes in parts of ten, then once for each doubling of the length.
   assert.ok(readBytes < 150_000, `${readBytes} bytes were read`);
 });
+
+test('first bytes that are buffered in several chunks are matched together, and reach the route in order', async () => {
+  const stream = new Duplex({ read() {}, write() {} });
+  for (const part of ['G', 'ET /a HT', 'TP/1.1\r\n', 'rest']) stream.push(part);
+  let received = '';
+  const accept = (socket: Socket): void => void socket.on('data', (part) => (received += part)).resume();
+  const routes = [{ name: 'http', matcher: http1, accept }];
+  new Mux({ routes }).route(stream as Socket, routes);
+  await until('the route has all bytes', () => received.endsWith('rest'));
+  assert.equal(received, 'GET /a HTTP/1.1\r\nrest');
+});
