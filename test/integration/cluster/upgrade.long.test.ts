@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { SeededRandom } from '@dcache/base';
 import { Client } from '@dcache/client';
@@ -168,7 +168,6 @@ test('calls on a busy key keep their order on each node of a mixed cluster', { s
     for (const node of cluster.nodes) {
       await using client = new Client({ address: addressOf(node), discover: false, timeoutMs: 60_000 });
       const key = `${leader.name}:${node.name}`;
-      // Version 0.10.0 can apply a batch of increments, but a batched setMany must stay out of its log.
       for (const write of [() => client.increment(key), (n: number) => client.setMany([{ key, value: `${n}` }])]) {
         const reads = counts.map(async (n) => (await Promise.all([write(n), client.getJson(key)]))[1]);
         assert.deepEqual(await Promise.all(reads), counts);
@@ -178,10 +177,9 @@ test('calls on a busy key keep their order on each node of a mixed cluster', { s
   }
 });
 
-test('a full cluster of the released version is upgraded under writes, and switches its eviction with the last member', {
-  skip: whyNotReleased(),
-}, async (t) => {
-  const old = await builtRelease();
+/** Starts a full, evicting cluster of a release. `replace` restarts a node with another program under writes. */
+async function startFullCluster(t: TestContext, commit: Released) {
+  const old = await builtRelease(commit);
   const cluster = new Cluster([]);
   t.after(() => cluster.destroy());
   for (const name of ['full1', 'full2', 'full3']) {
@@ -190,7 +188,7 @@ test('a full cluster of the released version is upgraded under writes, and switc
       '--grpc',
       '--in-memory=false',
       '--data-dir',
-      join(folder, name),
+      join(folder, `${commit}-${name}`),
     ]);
     node.bin = old.server;
     cluster.nodes.push(
@@ -216,12 +214,31 @@ test('a full cluster of the released version is upgraded under writes, and switc
     await cluster.converged();
   };
   await batches.run(first, 4);
+  const lead = (node: Node): Promise<unknown> =>
+    eventually(`${node.name} leads`, async () => {
+      await run(process.execPath, [clientBin, '--addr', addressOf(node), 'transfer-leadership', node.name]);
+      return (await node.status()).role === 'leader';
+    });
+  return { old, cluster, first, second, third, batches, replace, lead };
+}
+
+test('a full cluster of the released version is upgraded and rolled back under writes', {
+  skip: whyNotReleased(),
+}, async (t) => {
+  const { old, cluster, first, batches, replace } = await startFullCluster(t, released[0]);
+  for (const node of cluster.nodes) await replace(node, dcacheBin);
+  await eventually('the batches are complete', async () => (await batches.lowest(first)) === 100);
+  for (const node of cluster.nodes) await replace(node, old.server);
+  await eventually('the batches are still complete', async () => (await batches.lowest(first)) === 100);
+});
+
+test('a full cluster of 0.10.0 is upgraded under writes, and switches its eviction with the last member', {
+  skip: onlyInFullRun || whyNotReleased(),
+}, async (t) => {
+  const { old, cluster, first, second, third, batches, replace, lead } = await startFullCluster(t, released.at(-12)!);
   await replace(first, dcacheBin);
   await replace(second, dcacheBin);
-  await eventually('the new version leads', async () => {
-    await run(process.execPath, [clientBin, '--addr', addressOf(second), 'transfer-leadership', second.name]);
-    return (await second.status()).role === 'leader';
-  });
+  await lead(second);
   // A node can still go back.
   await replace(first, old.server);
   await replace(first, dcacheBin);
