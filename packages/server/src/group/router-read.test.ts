@@ -13,6 +13,7 @@ import {
 } from '@dcache/protocol';
 import { asValue } from '@dcache/state';
 import { Store } from '@dcache/store';
+import { until } from '@dcache/testing';
 import { make, set } from '#test/router.js';
 
 test('a linearizable read waits for a barrier and then sees everything that was applied meanwhile', async () => {
@@ -53,6 +54,19 @@ test('a read that finds an expired entry first makes log time pass, so that ever
   assert.equal(log.machine.stampMs, stampMs + 1_000);
   assert.ok(await router.read(utf8('b')));
   assert.equal(log.appended, 1);
+});
+
+test('while the log stalls, reads of an expired key wait for one second in total', async (t) => {
+  const { log, clock, time, router } = make();
+  const stampMs = clock.wallMs();
+  time.observe(stampMs);
+  log.machine.apply({ data: encodeLogEntry({ stampMs, commands: [set('a', '1', 1_000)] }).slice() });
+  const { mock } = t.mock.method(log, 'append', () => new Promise(() => {}));
+  clock.pass(1_000);
+  const first = router.read(utf8('a'));
+  await until('the entry is being appended', () => mock.callCount() === 1);
+  clock.pass(1_000);
+  assert.deepEqual([await first, await router.read(utf8('a')), mock.callCount()], [undefined, undefined, 1]);
 });
 
 test('if log time cannot pass, expired entries are returned for a second at most', async () => {
