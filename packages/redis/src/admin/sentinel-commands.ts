@@ -1,3 +1,4 @@
+import { inTime, timeoutScale } from '@dcache/base';
 import { noReply, nullArray, ok, RespError, RespMap, type RespReply, RespSimple } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
 import { define } from '../command/define.js';
@@ -6,6 +7,9 @@ import { type Endpoint, endpointsOf, sentinelEndpoints } from '../shared/topolog
 import { keywordOf, textOf } from '../syntax/arguments.js';
 import { RefusedCallError } from '../syntax/errors.js';
 import { type Caller, roleOf, roleReply } from './replication.js';
+
+/** How long a request for the master waits for an election. */
+const leaderTimeoutMs = 1_000 * timeoutScale;
 
 /**
  * Whether this node is isolated, stuck or still loading. Such a node cannot reliably name the master, so clients should
@@ -16,8 +20,29 @@ function isDown(server: RespServer): boolean {
   return server.isolation.isIsolatedOrStuck || isLoading;
 }
 
-function runSentinel(args: Arguments, caller: Caller & Partial<Pick<RespClient, 'end'>>): RespReply {
+/**
+ * A node names itself as the master during an election, and while it wrongly believes that it leads. A client would then
+ * stay on this node, so it first confirms the leader, as for a linearizable read.
+ */
+function runSentinelSession(args: Arguments, client: RespClient): RespReply | Promise<RespReply> {
+  const { server } = client;
+  const namesItself = (): boolean => sentinelEndpoints(server, client.role)[0].isSelf;
+  const asksForMaster = ['GET-MASTER-ADDR-BY-NAME', 'MASTER', 'MASTERS'].includes(keywordOf(args[1]));
+  if (!asksForMaster || !server.confirmLeader || isDown(server) || !namesItself()) return runSentinel(args, client);
+  const barrier = server.confirmLeader(server.clock.monotonicMs() + leaderTimeoutMs);
+  return inTime(server.clock, leaderTimeoutMs, barrier, () => new Error('no leader')).then(
+    () => runSentinel(args, client),
+    () => runSentinel(args, client, /* isUnconfirmed */ namesItself()),
+  );
+}
+
+function runSentinel(
+  args: Arguments,
+  caller: Caller & Partial<Pick<RespClient, 'end'>>,
+  isUnconfirmed = false,
+): RespReply {
   const { server } = caller;
+  const isMasterDown = isUnconfirmed || isDown(server);
   const role = roleOf(caller);
   const sentinels = endpointsOf(server, role);
   const [master, ...replicas] = sentinelEndpoints(server, role);
@@ -26,7 +51,7 @@ function runSentinel(args: Arguments, caller: Caller & Partial<Pick<RespClient, 
   // Any master name is accepted, and is remembered for MASTERS. RESET takes a pattern instead of a name.
   if (nameArgument && keywordOf(subcommand) !== 'RESET') server.masters.addAndShareName(name);
   const masterState = (masterName: string): RespMap =>
-    stateOf({ ...master, name: masterName }, isDown(server) ? 's_down,o_down,master,disconnected' : 'master', {
+    stateOf({ ...master, name: masterName }, isMasterDown ? 's_down,o_down,master,disconnected' : 'master', {
       'config-epoch': 0,
       'num-slaves': replicas.length,
       'num-other-sentinels': sentinels.length - 1,
@@ -36,7 +61,7 @@ function runSentinel(args: Arguments, caller: Caller & Partial<Pick<RespClient, 
     });
   switch (keywordOf(subcommand)) {
     case 'GET-MASTER-ADDR-BY-NAME':
-      if (!isDown(server)) return [master.host, String(master.port)];
+      if (!isMasterDown) return [master.host, String(master.port)];
       if (role === 'mixed') return nullArray;
       // Predis gives up on nil, and redis-rb on an error. All clients try another Sentinel after a disconnect.
       caller.end?.();
@@ -48,7 +73,7 @@ function runSentinel(args: Arguments, caller: Caller & Partial<Pick<RespClient, 
     case 'REPLICAS':
     case 'SLAVES':
       return replicas.map((endpoint) =>
-        stateOf(endpoint, isDown(server) ? 's_down,slave,disconnected' : 'slave', {
+        stateOf(endpoint, isMasterDown ? 's_down,slave,disconnected' : 'slave', {
           'master-link-status': 'ok',
           'master-host': master.host,
           'master-port': master.port,
@@ -61,7 +86,7 @@ function runSentinel(args: Arguments, caller: Caller & Partial<Pick<RespClient, 
     case 'MYID':
       return sentinels.find(({ isSelf }) => isSelf)!.id;
     case 'CKQUORUM':
-      if (isDown(server)) throw new RespError('NOQUORUM 1 usable Sentinels. This node cannot reach a leader');
+      if (isMasterDown) throw new RespError('NOQUORUM 1 usable Sentinels. This node cannot reach a leader');
       return new RespSimple(
         `OK ${sentinels.length} usable Sentinels. Quorum and failover authorization can be reached`,
       );
@@ -138,7 +163,7 @@ export const sentinelCommands: readonly RespCommand[] = define('sentinel', [
     },
     summary: 'Returns the nodes, as Redis Sentinel does, for any master name.',
     permission: 'read',
-    session: runSentinel,
+    session: runSentinelSession,
     runInScript: (args, entries) => {
       if (entries.server.role !== 'mixed') throw new RefusedCallError('ERR Unknown Redis command called from script');
       return runSentinel(args, entries);
