@@ -15,9 +15,9 @@ const maxDelayMs = 2 ** 31 - 1;
  * single timer waits for the earliest deadline, and then checks all remaining calls. Adding a call costs one insertion
  * into a set. A check is proportional to the number of calls, which is limited per connection.
  */
-export class Deadlines {
+export class Deadlines<Call extends HasDeadline = HasDeadline> {
   readonly #clock: Clock;
-  readonly #calls = new Set<HasDeadline>();
+  readonly #calls = new Set<Call>();
   /** When the timer will fire, or Infinity if it is not armed. */
   #dueAtMs = Number.POSITIVE_INFINITY;
   #cancelTimer: () => void = () => {};
@@ -31,12 +31,17 @@ export class Deadlines {
     return this.#calls.size;
   }
 
-  add(call: HasDeadline, nowMs: number): void {
+  /** The calls that can expire, oldest first. */
+  get calls(): Iterable<Call> {
+    return this.#calls;
+  }
+
+  add(call: Call, nowMs: number): void {
     this.#calls.add(call);
     if (call.deadlineMs < this.#dueAtMs) this.#arm(call.deadlineMs, nowMs);
   }
 
-  delete(call: HasDeadline): void {
+  delete(call: Call): void {
     this.#calls.delete(call);
   }
 

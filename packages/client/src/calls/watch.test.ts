@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { test } from 'node:test';
 import { v1WatchResponse, type WatchedNews } from '@dcache/protocol';
-import { HandClock } from '@dcache/testing';
+import { HandClock, turn } from '@dcache/testing';
 import { AttemptError } from '../connection/link.js';
 import type { ServerLink, Servers } from '../connection/servers.js';
 import { ClientError, type ClientErrorCode } from '../errors/errors.js';
@@ -110,4 +111,36 @@ test('a watch ends if waiting does not help, or if no server answers at its star
   const refused = next((attempt) => (attempt > 1 ? 'unauthenticated' : undefined));
   await refused.next();
   await assert.rejects(refused.next(), { code: 'unauthenticated' });
+});
+
+test('a watch reports an overdue message, and resumes elsewhere when the client moves its calls', async () => {
+  const clock = new HandClock();
+  const moving = new AbortController();
+  let overdue = 0;
+  const stalled = {
+    moving: moving.signal,
+    expectMessage: () => {
+      overdue++;
+      return () => overdue--;
+    },
+    async *download(_method: unknown, _request: unknown, signal: AbortSignal) {
+      yield v1WatchResponse({ changes: [], position: 'last', isCompacted: false });
+      await once(signal, 'abort');
+      throw unavailable;
+    },
+  };
+  const { servers, asked } = serversThat(() => undefined);
+  const links = [stalled as unknown as ServerLink];
+  const reach: Servers['reach'] = async (options) => links.pop() ?? servers.reach(options);
+  const updates = watchUpdates({ ...servers, reach }, { prefix: new Uint8Array() }, '', undefined, clock);
+  await updates.next();
+  const next = updates.next();
+  await turn();
+  clock.pass(2_499);
+  assert.equal(overdue, 0);
+  clock.pass(1);
+  assert.equal(overdue, 1);
+  moving.abort();
+  await next;
+  assert.deepEqual([asked, overdue], [['last'], 0]);
 });

@@ -49,6 +49,8 @@ const optionNames: Known<WatchOptions> = { prefix: true, keys: true, position: t
  * The watch moves to another server after this many milliseconds of silence. Servers send a message every 2 seconds.
  */
 const silenceTimeoutMs = 10_000;
+/** After this much silence, the client compares the server with others, and moves the watch if it has stalled. */
+const overdueMs = 2_500;
 /** The initial and maximum backoff before trying the next server. */
 const initialBackoffMs = 50;
 const maxBackoffMs = 1_000;
@@ -164,13 +166,22 @@ async function* watchServer(
   clock: Clock,
 ): AsyncGenerator<WatchedNews, void, undefined> {
   const silence = new AbortController();
-  const combinedSignal = signal ? AbortSignal.any([signal, silence.signal]) : silence.signal;
+  const combinedSignal = AbortSignal.any([signal, silence.signal, link.moving].filter((one) => one !== undefined));
   const responses = link.download(cacheServiceV1.watch, v1WatchRequest(filter, position), combinedSignal);
   try {
     for (;;) {
       // The timer runs only while waiting for the server, and not while the caller processes a change.
-      const cancel = clock.after(silenceTimeoutMs, () => silence.abort(new Error('the server stopped responding')));
-      const next = await responses.next().finally(cancel);
+      let stopExpecting: (() => void) | undefined;
+      let cancel = clock.after(overdueMs, () => {
+        stopExpecting = link.expectMessage?.();
+        cancel = clock.after(silenceTimeoutMs - overdueMs, () =>
+          silence.abort(new Error('the server stopped responding')),
+        );
+      });
+      const next = await responses.next().finally(() => {
+        cancel();
+        stopExpecting?.();
+      });
       if (next.done) return;
       yield fromV1WatchResponse(next.value);
     }

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { pipeline } from 'node:stream';
 import { afterEach, test } from 'node:test';
-import { cacheServiceV1, v1GetRequest } from '@dcache/protocol';
-import { eventually, freePort } from '@dcache/testing';
+import { cacheService, cacheServiceV1, grpcEmpty, v1GetRequest } from '@dcache/protocol';
+import { eventually, freePort, until } from '@dcache/testing';
 import { FakeServer } from '#test/fake-server.js';
 import { Client } from '../client.js';
 import { Link } from './link.js';
@@ -82,4 +82,34 @@ test('an aborted attempt was not sent while connections fail, but may have been 
   proxy.listen(port, '127.0.0.1');
   await eventually('it connects', () => get().then(() => true));
   assert.equal(await kindAfterAbort(), 'aborted, unknown');
+});
+
+test('a stalled server loses only the calls that can be repeated, and a reply without a leader does not end its avoidance', async () => {
+  const fake = await start('n0');
+  const link = new Link(fake.address, { tls: undefined, token: undefined });
+  started.push({ stop: async () => link.close() });
+  const limit = { deadlineMs: performance.now() + 600_000, signal: undefined, isMovable: true };
+  const get = (options: object) =>
+    link.call(cacheServiceV1.get, v1GetRequest(new Uint8Array(1), undefined), { ...limit, ...options });
+  const listServers = () => link.call(cacheService.getServers, grpcEmpty(), limit);
+  fake.onGet.push('silence', 'silence');
+  const movable = get({ needsLeader: true }).catch(({ failure }) => failure.kind);
+  const pinned = get({ isMovable: false }).catch(({ failure }) => failure.error.code);
+  await until('the server has both calls', () => fake.gets === 2);
+  await listServers();
+  const { isWaiting, replies, progress } = link.activity();
+  assert.deepEqual([isWaiting, replies, progress], [true, 1, 0]);
+
+  const { moving } = link;
+  link.moveCalls();
+  assert.deepEqual([await movable, moving.aborted, link.moving.aborted], ['unknown', true, false]);
+  await listServers();
+  assert.equal(link.isDown, true);
+  fake.onGet.push('precondition-failed');
+  await assert.rejects(get({ needsLeader: true }));
+  assert.equal(link.activity().progress, 2);
+  await get({});
+  assert.equal(link.isDown, false);
+  link.close();
+  assert.equal(await pinned, 'closed');
 });

@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events';
-import { pause, realClock, systemClock } from '@dcache/base';
+import { pause, realClock } from '@dcache/base';
 import { cacheService, grpcEmpty } from '@dcache/protocol';
 import { ClientError } from '../errors/errors.js';
 import { AttemptError } from './link.js';
@@ -77,7 +77,7 @@ export class OutageDetector {
     this.#isWatching = true;
     while (this.#attemptRejecters.size > 0 && !this.#closing.aborted) {
       const endedCountBefore = this.#endedAttemptCount;
-      await pause(systemClock, silenceMs, this.#closing);
+      await pause(realClock, silenceMs, this.#closing);
       if (this.#endedAttemptCount !== endedCountBefore) continue;
       const { aborted: isOutage, reason: error } = this.signal();
       if (!isOutage) this.onLinkDown();
@@ -105,7 +105,7 @@ export class OutageDetector {
           this.#outage!.abort(new ClientError('unavailable', message, { cause, reason: cause.reason ?? 'no-answer' }));
         },
       );
-      await pause(systemClock, probeIntervalMs * (0.5 + Math.random()), this.#closing);
+      await pause(realClock, probeIntervalMs * (0.5 + Math.random()), this.#closing);
     }
     this.#isProbing = false;
   }

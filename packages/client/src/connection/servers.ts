@@ -3,7 +3,8 @@ import type { Caller } from './caller.js';
 import type { Link } from './link.js';
 
 /** The methods of one server's link that watches and near caches use. */
-export type ServerLink = Pick<Link, 'address' | 'download' | 'duplexStream'>;
+export type ServerLink = Pick<Link, 'address' | 'download' | 'duplexStream'> &
+  Partial<Pick<Link, 'moving' | 'expectMessage'>>;
 
 /** The cluster access that watches and near caches use. `Caller` and the simulator implement it. */
 export interface Servers extends Pick<Caller, 'isClosed' | 'call' | 'limit' | 'pause'> {

@@ -29,6 +29,8 @@ interface Discovered {
 
 /** How long to wait before checking an address again after verification fails. */
 const reverifyDelayMs = 1_000;
+/** With five nodes, a second one may have failed too. */
+const maxAlternatives = 2;
 
 /**
  * The known servers of the cluster. Selects the server for each call.
@@ -88,11 +90,28 @@ export class Topology {
 
   /**
    * Selects the next server, avoiding those in `triedLinks` if possible. Prefers the leader if `target` asks for it.
-   * Otherwise uses round robin, trying recently failed servers last. Also starts any address checks that are due.
+   * Otherwise uses round robin, trying recently failed servers last. Also starts any address checks and probes that
+   * are due.
    */
   pick(target: Target, triedLinks: ReadonlySet<Link>): Link {
-    const { seeds } = this.#options;
     this.#startDueChecks();
+    const picked = this.#select(target, triedLinks);
+    // If there is no better server, the call itself shows whether an avoided one has recovered.
+    if (!picked.isDown)
+      for (const link of this.#links.values()) if (link.isDown && this.mayUse(link.address)) link.probeIfDue();
+    return picked;
+  }
+
+  /** Returns up to two other servers that could take the calls of `link`. */
+  alternativesTo(link: Link): Link[] {
+    const triedLinks = new Set([link]);
+    for (let count = 0; count < maxAlternatives; count++) triedLinks.add(this.#select('any', triedLinks));
+    triedLinks.delete(link);
+    return [...triedLinks];
+  }
+
+  #select(target: Target, triedLinks: ReadonlySet<Link>): Link {
+    const { seeds } = this.#options;
     const leader = target === 'leader' && this.#options.discover ? this.#leader : undefined;
     if (leader && this.mayUse(leader.rpcAddr)) {
       const link = this.link(leader.rpcAddr);

@@ -41,7 +41,7 @@ export class NearLease {
   async follow(near: NearCache, signal: AbortSignal): Promise<void> {
     const leader = await this.#servers.reachLeader({ signal });
     const silence = new AbortController();
-    const combinedSignal = AbortSignal.any([signal, silence.signal]);
+    const combinedSignal = AbortSignal.any([signal, silence.signal, leader.moving].filter((one) => one !== undefined));
     let stopTimer = (): void => {};
     try {
       await leader.duplexStream(cacheServiceV1.near, combinedSignal, (send) => {
