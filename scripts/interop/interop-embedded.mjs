@@ -28,6 +28,8 @@ const files = {
   'vitest.test.mjs': textOf('test/programs/fake-timers/vitest.test.mjs'),
   'accelerate.test.mjs': textOf('test/programs/accelerate.test.mjs'),
   'tutorial.test.mjs': textOf('test/programs/tutorial.test.mjs'),
+  'getting-started.test.mjs': textOf('test/programs/getting-started.test.mjs'),
+  'getting-started.md': textOf('docs/getting-started.md'),
   'aging.test.mjs': textOf('test/programs/aging.test.mjs'),
   'retained-jobs.mjs': textOf('test/programs/retained-jobs.mjs'),
   'production.test.mjs': textOf('test/programs/production.test.mjs'),
@@ -74,6 +76,7 @@ const tests = [
   'accelerate',
   'delayed-job',
   'tutorial',
+  'getting-started',
   ...(isQuick ? [] : ['aging', 'production', 'application']),
 ];
 const platformRuns = isQuick

@@ -1,0 +1,40 @@
+// Runs the files and commands of docs/getting-started.md in one shell. Run by scripts/interop/interop-embedded.mjs.
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { test } from 'node:test';
+import { freePort } from './free-port.mjs';
+
+test('the commands of the page print what it shows', async (t) => {
+  const ports = new Map();
+  for (const port of ['9000', '9001', '9002', '9200', '9201', '9202', '12345']) ports.set(port, await freePort());
+  ports.set('12360', ports.get('12345'));
+  // The package is already installed.
+  const [, steps] = readFileSync('getting-started.md', 'utf8').split('## Replace Redis');
+  const page = steps.replace(/\d+/g, (number) => ports.get(number) ?? number);
+  const directory = mkdtempSync(resolve('reader-'));
+  for (const [, name, code] of page.matchAll(/`(\w+\.mjs)`:\n\n```js\n(.*?)^```/gms))
+    writeFileSync(join(directory, name), code);
+
+  const commands = [];
+  const expected = [];
+  for (const [, language, code] of page.matchAll(/^```(sh|console)\n(.*?)\n```/gms))
+    for (const line of code.split('\n'))
+      if (language === 'sh') commands.push(line);
+      else if (line.startsWith('$ ')) commands.push(line.slice(2));
+      else expected.push(line);
+  const env = { ...process.env, PATH: `${resolve('node_modules/.bin')}:${process.env.PATH}` };
+  const shell = spawn('bash', ['-ec', `${commands.join('\n')}\nwait`], { cwd: directory, env, detached: true });
+  t.after(() => {
+    // After a failed command, servers may still be running.
+    if (shell.exitCode !== 0) process.kill(-shell.pid, 'SIGKILL');
+    rmSync(directory, { recursive: true, force: true, maxRetries: 3 });
+  });
+  const [stdout, stderr, [code]] = await Promise.all([text(shell.stdout), text(shell.stderr), once(shell, 'exit')]);
+  assert.equal(code, 0, stderr);
+  assert.ok(expected.length >= 4);
+  assert.deepEqual(stdout.trim().split('\n'), expected);
+});
