@@ -19,6 +19,7 @@ const benchmarks = {
   threads: 'How much work do I/O threads offload from the main thread?',
   start: 'How soon does a new cluster accept a write?',
   failover: 'How soon are writes accepted again after the leader fails?',
+  'one-bad-node': 'How many requests of each kind of client fail while one node of three is half-broken?',
   idle: 'How much CPU time do idle nodes use, compared with the previous release?',
   growth: 'How do costs scale with keys, values and nodes?',
   import: 'How much time and memory does an import from Redis need?',
@@ -43,6 +44,7 @@ const benchmarks = {
 };
 const usesBundle = [
   'compare',
+  'one-bad-node',
   'resp',
   'application',
   'zones',

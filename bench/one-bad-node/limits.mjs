@@ -1,0 +1,50 @@
+// The cases, and the highest percentages of failed requests in the first 8 s and in the last 10 s of their faults.
+
+const faults = ['killed', 'vanished', 'frozen', 'cut-off', 'one-link', 'hung-disk', 'slow-disk'];
+
+export const cases = faults.flatMap((fault) =>
+  ['leader', 'follower'].flatMap((role) =>
+    (fault.endsWith('disk') ? ['disk'] : ['disk', 'memory']).map((storage) => ({
+      name: `${fault}/${role}/${storage}`,
+      fault,
+      role,
+      storage,
+    })),
+  ),
+);
+
+/**
+ * The limits for the first 8 s of the clients that cannot leave a node themselves, as `[leader, follower]`. They are the
+ * results of 0.11.0. ioredis with its default timeouts has no limit if the node has stopped running.
+ */
+const firstLimits = {
+  killed: { sentinel: [0, 0], balanced: [0, 0], service: [0, 0], http: [0, 0] },
+  vanished: { http: [5, 6] },
+  frozen: { http: [16, 16] },
+  'cut-off': { sentinel: [100, 0], balanced: [29, 23], service: [34, 34], http: [12, 12] },
+  'one-link': { sentinel: [0, 0], balanced: [23, 27], service: [34, 34], http: [12, 12] },
+  'hung-disk': { sentinel: [18, 0], balanced: [26, 19], service: [34, 34], http: [24, 15] },
+};
+/** The highest percentage of requests that take more than 250 ms, while one disk is slow. */
+const maxSlowPercent = 2;
+
+function firstLimitOf({ fault, role }, client) {
+  if (client === 'client') return 0;
+  if (client === 'watch') return 15;
+  if (client.endsWith('+timeouts')) return 10;
+  return firstLimits[fault][client]?.[role === 'leader' ? 0 : 1];
+}
+
+/** Returns a text for each limit that the results exceed. */
+export function findExcesses(oneCase, results) {
+  return Object.entries(results).flatMap(([client, { first, last, slow }]) => {
+    if (oneCase.fault === 'slow-disk')
+      return slow > maxSlowPercent ? `${client} had ${slow}% slow requests, but the limit is ${maxSlowPercent}%` : [];
+    const limit = firstLimitOf(oneCase, client);
+    if (limit === undefined) return [];
+    return [
+      ...(first > limit ? [`${client} failed ${first}% at first, but the limit is ${limit}%`] : []),
+      ...(last > 0 ? [`${client} still failed ${last}% at the end`] : []),
+    ];
+  });
+}

@@ -1,0 +1,104 @@
+// Runs one case in its own network namespace, with a further namespace for each node.
+import { execFileSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { eventually } from '@dcache/testing';
+import { Network } from '../../test/dist/chaos/network.js';
+import { ownLib } from '../aging/stores.mjs';
+import { Bench } from '../cluster.mjs';
+import { serveCalls } from '../compare/calls.mjs';
+import { openClients } from './clients.mjs';
+
+const warmUpMs = 4_000;
+const faultMs = 20_000;
+const intervalMs = 25;
+const failedMs = 2_000;
+const slowMs = 250;
+/** This process's address in the network. */
+const application = { address: '10.9.0.254' };
+
+const bench = new Bench();
+process.on('exit', () => bench.end());
+process.on('SIGTERM', () => process.exit(1));
+serveCalls({ run });
+
+async function run({ fault, role, storage }) {
+  const network = await Network.create();
+  const nodes = await startNodes(network, storage);
+  const clients = await openClients(
+    bench,
+    nodes.map(({ address }) => address),
+  );
+  const leader = await eventually('a leader', async () => {
+    const statuses = await Promise.all(nodes.map(async (node) => (await ask(node, 'status')).json()));
+    return nodes[statuses.findIndex((status) => status.role === 'leader')];
+  });
+  const bad = role === 'leader' ? leader : nodes.find((node) => node !== leader);
+  const others = nodes.filter((node) => node !== bad);
+  const cut = (peers) => Promise.all(peers.flatMap((peer) => [network.cut(bad, peer), network.cut(peer, bad)]));
+  const inject = {
+    killed: () => bad.child.kill('SIGKILL'),
+    // Not even the kernel responds.
+    vanished: () =>
+      bad.child.kill('SIGSTOP') && Promise.all([application, ...others].map((to) => network.cut(bad, to))),
+    frozen: () => bad.child.kill('SIGSTOP'),
+    'cut-off': () => cut(others),
+    'one-link': () => cut([role === 'leader' ? others[0] : leader]),
+    'hung-disk': () => writeFileSync(bad.slowDiskFile, '1000000'),
+    'slow-disk': () => writeFileSync(bad.slowDiskFile, '500'),
+  }[fault];
+  setTimeout(inject, warmUpMs);
+  return measure(clients);
+}
+
+const ask = ({ address }, page) => fetch(`http://${address}:9200/-/${page}`);
+
+async function startNodes(network, storage) {
+  const library = join(bench.folder, 'slow-disk.so');
+  execFileSync('cc', ['-shared', '-fPIC', '-o', library, fileURLToPath(new URL('slow-disk.c', import.meta.url))]);
+  const hosts = [await network.addHost(), await network.addHost(), await network.addHost()];
+  const nodes = hosts.map((host, at) => {
+    const slowDiskFile = join(bench.folder, `slow${at}`);
+    const [program, ...args] = [
+      ...[...host.enter, 'env', `LD_PRELOAD=${library}`, `SLOW_DISK_FILE=${slowDiskFile}`],
+      ...[process.execPath, join(ownLib, 'dcache-bin.js'), '--id', `node${at}`, '--addr', `${host.address}:9000`],
+      ...['--http', '--grpc', '--redis-port', '6379', '--sentinel-port', '26379', '--insecure'],
+      ...(at === 0 ? ['--bootstrap'] : ['--join', `${hosts[0].address}:9000`]),
+      ...(storage === 'disk' ? ['--in-memory=false', '--data-dir', join(bench.folder, `node${at}`)] : []),
+    ];
+    return { ...host, slowDiskFile, child: bench.start(program, args, /* quiet */ true) };
+  });
+  for (const node of nodes)
+    await eventually('three voters', async () => /^raft_voters 3/m.test(await (await ask(node, 'metrics')).text()));
+  return nodes;
+}
+
+/** Starts each request when it is due, even if earlier requests are pending. Latency counts from the due time. */
+async function measure(clients) {
+  const faultAtMs = performance.now() + warmUpMs;
+  const requests = [];
+  for (let count = 0, dueMs = -warmUpMs; dueMs < faultMs; count++, dueMs += intervalMs) {
+    await sleep(Math.max(0, faultAtMs + dueMs - performance.now()));
+    for (const [client, send] of Object.entries(clients)) {
+      const request = { client, dueMs, latencyMs: Number.POSITIVE_INFINITY };
+      requests.push(request);
+      send(`${encodeURIComponent(client)}:${count % 1_000}`, count % 10 < 3).then(
+        () => (request.latencyMs = performance.now() - faultAtMs - dueMs),
+        () => {},
+      );
+    }
+  }
+  await sleep(failedMs);
+  const percent = (name, fromMs, toMs, limitMs) => {
+    const some = requests.filter(({ client, dueMs }) => client === name && dueMs >= fromMs && dueMs < toMs);
+    return Math.ceil((100 * some.filter(({ latencyMs }) => latencyMs > limitMs).length) / some.length);
+  };
+  const resultOf = (name) => ({
+    first: percent(name, 0, 8_000, failedMs),
+    last: percent(name, faultMs - 10_000, faultMs, failedMs),
+    slow: percent(name, 0, faultMs, slowMs),
+  });
+  return Object.fromEntries(Object.keys(clients).map((name) => [name, resultOf(name)]));
+}
