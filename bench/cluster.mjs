@@ -63,8 +63,8 @@ export class Bench {
   }
 
   /** Starts a node with `--engine`, and waits until it is ready. The engine must already accept connections. */
-  async engineNode(name, url, flags = [], bin = ownBin) {
-    const node = await this.node(name, undefined, () => ['--engine', url, ...flags], [], bin);
+  async engineNode(name, url, flags = () => [], bin = ownBin) {
+    const node = await this.node(name, undefined, (node) => ['--engine', url, ...flags(node)], [], bin);
     await eventually('the node is ready', async () => (await statusOf(node.rpc)).isReady);
     return node;
   }

@@ -1,5 +1,5 @@
 // Runs the same generated scenarios on the last release and on the working tree. Exits with 1 if an application would
-// find the working tree clearly worse. Needs Linux with unshare, ip, cc, haproxy and /dev/net/tun.
+// find the working tree clearly worse. Needs Linux with unshare, ip, cc, haproxy, Redis and /dev/net/tun.
 //
 //   --base COMMIT        the reference, or the directory of a built checkout (default: the last release)
 //   --candidate COMMIT   the version to judge, or the directory of a built checkout (default: the working tree)
@@ -13,7 +13,7 @@ import { bundleReleased, released } from '../test/dist/integration/support/relea
 import { ownLib } from './aging/stores.mjs';
 import { Bench } from './cluster.mjs';
 import { startWorker } from './compare/calls.mjs';
-import { generateScenarios } from './compare/scenarios.mjs';
+import { generateScenarios, hasEvents } from './compare/scenarios.mjs';
 import { tradeOffs } from './compare/trade-offs.mjs';
 import { formatPair, judge } from './compare/verdict.mjs';
 
@@ -80,6 +80,7 @@ async function runPair(scenario, libs) {
   console.log(`  ${formatPair(pair)}`);
   // Stalled storage fails most calls by design.
   const isOverloaded = ({ failed, calls }) => failed > calls / 2 && scenario.condition !== 'stalled-storage';
-  if (pair.every((result) => isOverloaded(result) || result.events === 0)) inconclusive.add(scenario.name);
+  if (pair.every((result) => isOverloaded(result) || (hasEvents(scenario) && result.events === 0)))
+    inconclusive.add(scenario.name);
   return pair;
 }

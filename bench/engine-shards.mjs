@@ -7,10 +7,10 @@ import { connect, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Client } from '@dcache/client';
-import { eventually, freePort } from '@dcache/testing';
+import { freePort } from '@dcache/testing';
 import { Cluster, Redis } from 'ioredis';
 import { Bench, median } from './cluster.mjs';
-import { redisProgram } from './redis.mjs';
+import { startShards } from './redis.mjs';
 
 const { values } = parseArgs({
   options: {
@@ -25,11 +25,14 @@ const callsInFlight = 100;
 if (values.relay) relay(JSON.parse(values.relay));
 else {
   const bench = new Bench();
-  const shards = await startShards(bench);
+  // The servers announce the ports of their relays.
+  const relayPorts = [await freePort(), await freePort(), await freePort()];
+  const servers = await startShards(bench, (at) => ['--cluster-announce-port', `${relayPorts[at]}`]);
+  const shards = servers.map(({ rpc }, at) => ({ port: rpc, announced: relayPorts[at] }));
   const links = fork(new URL(import.meta.url), ['--relay', JSON.stringify(shards)]);
   bench.adopt(links);
   await once(links, 'message');
-  const { rpc } = await bench.engineNode('node', `redis://127.0.0.1:${shards[0].announced}`, ['--resp']);
+  const { rpc } = await bench.engineNode('node', `redis://127.0.0.1:${shards[0].announced}`, () => ['--resp']);
   const direct = new Cluster([{ host: '127.0.0.1', port: shards[0].announced }]);
   const proxied = new Redis(rpc, '127.0.0.1');
   const client = new Client({ address: `127.0.0.1:${rpc}` });
@@ -56,38 +59,6 @@ else {
     await client.close();
     bench.end();
   }
-}
-
-/** Starts a cluster whose servers announce the ports of their relays. */
-async function startShards(bench) {
-  const shards = [];
-  const admins = [];
-  for (let at = 0; at < 3; at++) {
-    const [port, bus, announced] = [await freePort(), await freePort(), await freePort()];
-    bench.start(redisProgram, [
-      ...['--port', `${port}`, '--save', '', '--dir', bench.folder, '--cluster-enabled', 'yes'],
-      ...[
-        '--cluster-config-file',
-        `nodes-${at}`,
-        '--cluster-port',
-        `${bus}`,
-        '--cluster-announce-port',
-        `${announced}`,
-      ],
-    ]);
-    const admin = new Redis(port, '127.0.0.1').on('error', () => {});
-    const edge = (shard) => Math.floor((16_384 * shard) / 3);
-    await admin.cluster('ADDSLOTSRANGE', edge(at), edge(at + 1) - 1);
-    await admin.cluster('SET-CONFIG-EPOCH', at + 1);
-    if (at > 0) await admin.cluster('MEET', '127.0.0.1', shards[0].port, shards[0].bus);
-    shards.push({ port, bus, announced });
-    admins.push(admin);
-  }
-  for (const admin of admins) {
-    await eventually('the cluster forms', async () => /state:ok/.test(await admin.cluster('INFO')));
-    admin.disconnect();
-  }
-  return shards;
 }
 
 /** Delays each request by the number of milliseconds that the parent process last sent. */

@@ -16,6 +16,25 @@ export async function startRedis(bench, flags = []) {
   return { rpc, child };
 }
 
+/** Starts a cluster of three shards. `flagsOf` returns the additional flags for the shard with an index. */
+export async function startShards(bench, flagsOf) {
+  const shards = [];
+  const edge = (at) => Math.floor((16_384 * at) / 3);
+  for (let at = 0; at < 3; at++) {
+    const bus = await freePort();
+    const member = ['--cluster-enabled', 'yes', '--cluster-config-file', `nodes-${at}`, '--cluster-port', `${bus}`];
+    const shard = { ...(await startRedis(bench, [...member, ...flagsOf(at)])), bus };
+    const cluster = (...words) => ask(shard.rpc, ['CLUSTER', ...words.map(String)]);
+    await cluster('ADDSLOTSRANGE', edge(at), edge(at + 1) - 1);
+    await cluster('SET-CONFIG-EPOCH', at + 1);
+    if (at > 0) await cluster('MEET', '127.0.0.1', shards[0].rpc, shards[0].bus);
+    shards.push(shard);
+  }
+  for (const { rpc } of shards)
+    await eventually('the cluster forms', async () => /state:ok/.test(await ask(rpc, ['CLUSTER', 'INFO'])));
+  return shards;
+}
+
 export function encoded(words) {
   return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
 }

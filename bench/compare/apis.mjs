@@ -43,7 +43,7 @@ async function client({ lib, address, eventsAddress, isProxied }) {
   };
 }
 
-async function redis({ address, eventsAddress }) {
+async function redis({ address, eventsAddress, hasEngine }) {
   const { Redis } = await import('ioredis');
   const cache = new Redis(address).on('error', ignore);
   return {
@@ -58,7 +58,7 @@ async function redis({ address, eventsAddress }) {
     delete: (key) => cache.del(key),
     async subscribe(onEvent) {
       const subscriber = new Redis(eventsAddress).on('error', ignore).on('pmessage', onEvent);
-      await subscriber.config('SET', 'notify-keyspace-events', 'E$');
+      if (!hasEngine) await subscriber.config('SET', 'notify-keyspace-events', 'E$');
       await subscriber.psubscribe('__keyevent@0__:*');
     },
   };

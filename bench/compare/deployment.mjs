@@ -7,7 +7,8 @@ import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { eventually, freePort } from '@dcache/testing';
 import { startWorker } from './calls.mjs';
-import { hasProxy, isInProcess } from './scenarios.mjs';
+import { startEngineNodes } from './engine.mjs';
+import { hasEngine, hasProxy, isInProcess } from './scenarios.mjs';
 import { memoryLimitOf } from './traffic.mjs';
 
 /** Returns `{ nodes, application, subscriber, proxy }`. The first node is the leader. */
@@ -47,7 +48,10 @@ async function startServers(bench, scenario, lib, host) {
     ...['--addr', `0.0.0.0:${serf}`, '--advertise', `${host}:${serf}`],
     ...(scenario.storage === 'disk' ? ['--in-memory=false', '--data-dir', join(bench.folder, name)] : []),
   ];
-  const nodes = await bench.cluster(flags, [], { count: scenario.nodes, bin: join(lib, 'dcache-bin.js') });
+  const bin = join(lib, 'dcache-bin.js');
+  const nodes = hasEngine(scenario)
+    ? await startEngineNodes(bench, scenario, bin, host)
+    : await bench.cluster(flags, [], { count: scenario.nodes, bin });
   for (const node of nodes)
     node.isReady = async () => (await fetch(`http://127.0.0.1:${node.rpc}/-/ready`, { method: 'HEAD' })).ok;
   let proxy;
@@ -58,6 +62,7 @@ async function startServers(bench, scenario, lib, host) {
     address: `${host}:${(proxy ?? nodes[1] ?? nodes[0]).rpc}`,
     eventsAddress: `${host}:${subscribedNode(scenario, nodes).rpc}`,
     isProxied: proxy !== undefined,
+    hasEngine: hasEngine(scenario),
   });
   return { nodes, application, subscriber: application, proxy };
 }

@@ -7,6 +7,7 @@ import { delayedHost, prepareDelays } from '../application/delays.mjs';
 import { Bench, processorMs } from '../cluster.mjs';
 import { serveCalls } from './calls.mjs';
 import { deploy } from './deployment.mjs';
+import { hasEvents } from './scenarios.mjs';
 
 const warmUpSeconds = 2;
 const measuredSeconds = 12;
@@ -38,7 +39,7 @@ async function prepare(scenario, lib) {
   deployment = await deploy(bench, scenario, lib, condition === 'link-delay' ? delayedHost : '127.0.0.1');
   const { nodes, application, subscriber, proxy } = deployment;
   if (scenario.state === 'full') await application.call('age');
-  await subscriber.call('subscribe');
+  if (hasEvents(scenario)) await subscriber.call('subscribe');
   injectFault = {
     'link-delay': startDelays,
     'distant-server': () => proxy.delay(between(70, 80)),

@@ -9,7 +9,7 @@ export const dimensions = {
   keys: ['hot', 'skewed', 'distinct', 'read-mostly', 'write-mostly', 'crawled'],
   values: ['small', 'medium', 'large'],
   state: ['empty', 'full'],
-  storage: ['memory', 'disk'],
+  storage: ['memory', 'disk', 'engine', 'shards'],
   nodes: [1, 3],
   condition: [
     'healthy',
@@ -52,6 +52,10 @@ export const requiredCombinations = [
 
 /** Whether the nodes run inside the application's processes. */
 export const isInProcess = ({ api }) => api === 'embedded' || api === 'bcache';
+/** Whether the nodes run with `--engine`, in front of one Redis server or a cluster. */
+export const hasEngine = ({ storage }) => storage === 'engine' || storage === 'shards';
+/** Whether the application can subscribe to changes. An engine has keyspace notifications, but no watches. */
+export const hasEvents = (scenario) => !hasEngine(scenario) || scenario.api === 'redis';
 export const hasProxy = ({ condition }) => condition === 'load-balancer' || condition === 'dropped-connection';
 
 function isPossible(scenario) {
@@ -59,10 +63,14 @@ function isPossible(scenario) {
   // These patterns have their own value size, so `values` selects only their request rate.
   if (keys === 'write-mostly' && values !== 'small') return false;
   if (keys === 'read-mostly' && values !== 'medium') return false;
+  // This pattern tests dcache's own eviction.
+  if (keys === 'crawled' && hasEngine(scenario)) return false;
   // The large write must fit into one value.
   if (keys === 'crawled' && (state !== 'full' || values === 'large')) return false;
   if (condition === 'distant-server') return nodes === 1 && values !== 'large' && !isInProcess(scenario);
   if (api === 'bcache' && storage === 'disk') return false;
+  // Nodes with an engine are independent, so losing another node does not affect the application's node.
+  if (hasEngine(scenario) && (isInProcess(scenario) || /leader|follower/.test(condition))) return false;
   if (condition.endsWith('storage')) return storage === 'disk';
   if (isInProcess(scenario) && hasProxy(scenario)) return false;
   if (condition === 'link-delay') return nodes === 3 || !isInProcess(scenario);

@@ -34,15 +34,17 @@ export class Traffic {
   #fixed;
   #mix;
   #nextKey;
+  #isSharded;
   #written = new Set();
   /** The requests of the pattern `crawled`, which does not use the mix. */
   #crawl;
 
   constructor(scenario, api) {
-    const { seed, values, keys } = scenario;
+    const { seed, values, keys, storage } = scenario;
     const random = new SeededRandom(seed);
     const repeated = (call, count) => Array(count).fill(call);
     this.#api = api;
+    this.#isSharded = storage === 'shards';
     this.#scale = scales[values];
     this.#random = random;
     this.#fixed = fixedPatterns[keys];
@@ -103,7 +105,8 @@ export class Traffic {
   /** Resolves with a boolean for each key that the request has read. The first use of a key is always a `set`. */
   async #request() {
     if (this.#crawl) return this.#crawl.next().value;
-    const key = `key:${this.#nextKey()}`;
+    // With shards, the keys of one call must share a hash tag.
+    const key = this.#isSharded ? `key:{${this.#nextKey()}}` : `key:${this.#nextKey()}`;
     const call = this.#written.has(key) ? this.#mix[this.#random.below(this.#mix.length)] : 'set';
     this.#written.add(key);
     const target = call.endsWith('Many') ? [key, `${key}:detail`] : call === 'increment' ? `${key}:count` : key;
