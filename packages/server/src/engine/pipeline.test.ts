@@ -30,8 +30,8 @@ function setUp({ acceptsTransactions = true } = {}) {
     },
   });
   /** The first letter of a name is its key. */
-  const write = (name: string): Promise<unknown> =>
-    pipeline.write(utf8(name[0]!), [name]).catch(({ code }: DcacheError) => code);
+  const write = (name: string, ...rest: string[]): Promise<unknown> =>
+    pipeline.write(utf8(name[0]!), [name, ...rest]).catch(({ code }: DcacheError) => code);
   return { sent, pending, write };
 }
 
@@ -49,7 +49,7 @@ test('slots run concurrently, and the writes that wait for a slot form one trans
 
 test('after a rejected transaction the writes run one at a time, and none overtakes a failed write', async () => {
   const { sent, pending, write } = setUp({ acceptsTransactions: false });
-  const results = ['a1', 'a2', 'a3', 'b1'].map(write);
+  const results = ['a1', 'a2', 'a3', 'b1'].map((name) => write(name));
   await turn();
   assert.deepEqual(sent.toSorted(), ['a1', 'b1']);
   for (const reply of pending.splice(0)) reply();
@@ -58,4 +58,13 @@ test('after a rejected transaction the writes run one at a time, and none overta
   pending[0]!(new DcacheError('unknown-outcome', 'the connection failed'));
   assert.deepEqual(await Promise.all(results), [1, 'unknown-outcome', 'no-leader', 1, 'no-leader']);
   assert.equal(sent.length, 3);
+});
+
+test('large writes are divided among several transactions', async () => {
+  const { sent, pending, write } = setUp();
+  for (const name of ['a1', 'a2', 'a3']) void write(name, 'x'.repeat(50_000));
+  await turn();
+  pending[0]!();
+  await turn();
+  assert.deepEqual(sent, ['MULTI a1,a2', 'a3']);
 });

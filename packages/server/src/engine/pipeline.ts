@@ -8,6 +8,8 @@ import { type EngineArguments, EngineError, type EngineReply } from './wire/repl
 
 /** Maximum number of reads in a transaction. Their results form a single reply, whose size is limited. */
 const maxTransactionReads = 64;
+/** Maximum size of a transaction's arguments. A full engine evicts keys to make room for queued commands. */
+const maxTransactionBytes = 131_072;
 
 interface Request extends OrderedRequest {
   /** Set if `args` is an EVALSHA of this script. */
@@ -77,9 +79,9 @@ export class EnginePipeline implements EngineSender {
     // Yield for one microtask, so that requests issued together form one group.
     await undefined;
     while (waiting.length > 0 && !queue.hasFailed) {
-      if (this.#link.isCluster && waiting.length > 1 && waiting.some(({ isRead }) => !isRead))
-        await this.#sendAtomically(waiting.splice(0, transactionLength(waiting)), queue);
-      else await this.#send(waiting.splice(0), queue);
+      const needsTransaction = this.#link.isCluster && waiting.some(({ isRead }) => !isRead);
+      const group = waiting.splice(0, needsTransaction ? transactionLength(waiting) : waiting.length);
+      await (needsTransaction && group.length > 1 ? this.#sendAtomically(group, queue) : this.#send(group, queue));
     }
     this.#queues.delete(slot);
     rejectUnsent(waiting);
@@ -109,11 +111,16 @@ export class EnginePipeline implements EngineSender {
   }
 }
 
-/** Returns how many of the leading requests fit in one transaction. */
+/** Returns how many of the leading requests fit in one transaction, and at least 1. */
 function transactionLength(requests: readonly Request[]): number {
   let reads = 0;
-  const end = requests.findIndex(({ isRead }) => isRead && ++reads > maxTransactionReads);
-  return end === -1 ? requests.length : end;
+  let bytes = 0;
+  for (const [at, { isRead, args }] of requests.entries()) {
+    if (isRead) reads++;
+    for (const arg of args) bytes += arg.length;
+    if (reads > maxTransactionReads || bytes > maxTransactionBytes) return Math.max(1, at);
+  }
+  return requests.length;
 }
 
 /** Sends each script's source with its first use, because a retry after NOSCRIPT would change the order. */
