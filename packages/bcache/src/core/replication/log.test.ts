@@ -38,10 +38,11 @@ test('a range does not extend across a gap', () => {
   assert.equal(log.reach('a/1', 6), 5);
 });
 
-test('an answer has a limit in bytes, but contains at least one batch', () => {
+test('a range ends with the batch that brings it to the requested size', () => {
   const log = new UpdateLog(1e6);
   for (let i = 0; i < 10; i++) log.add(batch('a/1', 1 + i, 1, 1000));
-  assert.equal(log.range('a/1', 1, 10, 2500).length, 2);
+  assert.equal(log.range('a/1', 1, 10, 2000).length, 2);
+  assert.equal(log.range('a/1', 1, 10, 2500).length, 3);
   assert.equal(log.range('a/1', 1, 10, 1).length, 1);
 });
 

@@ -74,10 +74,10 @@ export class UpdateLog {
   }
 
   /**
-   * Returns the stored batches that overlap sequence numbers `from` to `to`, up to a total of `maxBytes`. The first
-   * batch is returned even if it is larger. The result can be empty or have gaps; `reach` tells what the log has.
+   * Returns the stored batches that overlap sequence numbers `from` to `to`, and stops once they total
+   * `enoughBytes`. The result can be empty or have gaps; `reach` tells what the log has.
    */
-  range(origin: string, from: number, to: number, maxBytes: number): Batch[] {
+  range(origin: string, from: number, to: number, enoughBytes: number): Batch[] {
     const batches = this.#origins.get(origin)?.batches ?? new BatchList();
     const result: Batch[] = [];
     let bytes = 0;
@@ -86,9 +86,9 @@ export class UpdateLog {
       const batch = batches.at(at)!;
       if (batch.first > to) break;
       if (batch.first + batch.count <= from) continue;
-      if (result.length > 0 && bytes + batch.bytes.length > maxBytes) break;
       result.push(batch);
       bytes += batch.bytes.length;
+      if (bytes >= enoughBytes) break;
     }
     return result;
   }
