@@ -87,6 +87,8 @@ export class Lane {
 
   /** Publishes queued parts until the window is full. All parts of a message carry the position at which it starts. */
   drain({ windowBytes, partBytes, probeBytes }: Pace): void {
+    // The interval shrinks when members join. Without a probe, an idle lane would keep more than its share for good.
+    if (this.#sentPosition - this.#probedPosition >= probeBytes) this.#probe();
     let completedCount = 0;
     while (completedCount < this.#queue.length) {
       const { bytes: message, kind, cost } = this.#queue[completedCount]!;

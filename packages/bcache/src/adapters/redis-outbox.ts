@@ -127,7 +127,6 @@ export class Outbox {
     let freeBytes = poolBytes;
     for (const { lane } of this.#receivers.values()) freeBytes -= borrowedBy(lane);
     for (const { lane } of this.#receivers.values()) {
-      if (lane.isEmpty) continue;
       freeBytes += borrowedBy(lane);
       const loanBytes = lane.isStalled ? 0 : Math.max(0, Math.min(freeBytes, poolBytes / 2));
       lane.drain({ windowBytes: pairBytes + loanBytes, partBytes, probeBytes: pairBytes / 2 });

@@ -248,3 +248,14 @@ test('ordinary writes are published once, however many instances receive them', 
   assert.equal(b.lengths.length, 500);
   assert.ok(pool.server.published.length < 550, `${pool.server.published.length} commands`);
 });
+
+test('an idle lane does not hold up the others after the pool has grown', async () => {
+  const pool = new Pool();
+  const [a] = [await pool.start('a'), await pool.start('b')];
+  a.bus.send('b', new Uint8Array(250_000));
+  for (let i = 0; i < 12; i++) await pool.start(`n${i}`);
+  const newest = await pool.start('newest');
+  a.bus.send('newest', new Uint8Array(100_000));
+  await setImmediate();
+  assert.deepEqual(newest.lengths, [100_000]);
+});
