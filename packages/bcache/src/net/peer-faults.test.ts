@@ -37,9 +37,7 @@ test('a machine that reaches only its own workers reports that after 10 s, and r
     assert.match(pass(1, workers).join(), /^cannot reach any other machine.*b:1: connection refused/);
     assert.deepEqual(pass(60, workers), []);
     faults.found('b:1');
-    assert.deepEqual(pass(60, [...workers, '10.0.0.2:1']), [
-      'replication with other machines has resumed: found a node at 10.0.0.2:1',
-    ]);
+    assert.deepEqual(pass(60, [...workers, '10.0.0.2:1']), ['replication has resumed: found a node at 10.0.0.2:1']);
   }
 });
 
@@ -52,4 +50,16 @@ test('nothing is reported for a short outage, or if peers lists only this machin
   assert.deepEqual(pass(60, workers), []);
   faults.failed('b:1', unused);
   for (let i = 0; i < 2; i++) assert.deepEqual([...pass(9, workers), ...pass(1, [...workers, '10.0.0.2:1'])], []);
+});
+
+test('short failures of a peer on this machine do not add up, and the end of a long one is reported', () => {
+  const { faults, pass } = watch(['own-name:2']);
+  const restartPeer = (seconds: number): string[] => {
+    faults.failed('own-name:2', unused);
+    const reports = pass(seconds, workers.slice(0, 1));
+    faults.found('own-name:2');
+    return [...reports, ...pass(60, workers)];
+  };
+  for (let i = 0; i < 3; i++) assert.deepEqual(restartPeer(6), []);
+  assert.match(restartPeer(10).join('\n'), /^cannot reach .*\nreplication has resumed: found a node at 10.0.0.1:2$/);
 });

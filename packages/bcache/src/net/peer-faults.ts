@@ -45,19 +45,27 @@ export class PeerFaults {
   tick([localAddress, ...memberAddresses]: readonly string[]): void {
     const localHost = hostOf(localAddress!);
     const remoteMember = memberAddresses.find((address) => hostOf(address) !== localHost);
-    if (remoteMember !== undefined) {
-      if (this.#isolatedSeconds >= stalledSeconds)
-        this.#setup.onReconnected(`replication with other machines has resumed: found a node at ${remoteMember}`);
-      this.#isolatedSeconds = 0;
+    const faults = remoteMember === undefined ? this.#remoteFaults(localHost) : new Map<string, PeerFault>();
+    if (faults.size > 0) {
+      if (++this.#isolatedSeconds === stalledSeconds)
+        this.#setup.onIsolated(new CacheError('unreachable', isolationMessage(faults)));
       return;
     }
+    if (this.#isolatedSeconds >= stalledSeconds) {
+      const member = remoteMember ?? memberAddresses[0];
+      if (member === undefined) return;
+      this.#setup.onReconnected(`replication has resumed: found a node at ${member}`);
+    }
+    this.#isolatedSeconds = 0;
+  }
+
+  /** Returns the failures of the addresses that are not known to belong to this machine. */
+  #remoteFaults(localHost: string | undefined): Map<string, PeerFault> {
     // No member is on another machine, so a host that responds is another name of this machine.
     const localHosts = new Set([localHost, '127.0.0.1', '::1', ...[...this.#responding].map(hostOf)]);
     const isLocal = (address: string): boolean =>
       [address, ...this.#setup.endpointsOf(address)].some((endpoint) => localHosts.has(hostOf(endpoint)));
-    const faults = new Map([...this.byAddress].filter(([address]) => !isLocal(address)));
-    if (faults.size > 0 && ++this.#isolatedSeconds === stalledSeconds)
-      this.#setup.onIsolated(new CacheError('unreachable', isolationMessage(faults)));
+    return new Map([...this.byAddress].filter(([address]) => !isLocal(address)));
   }
 }
 
