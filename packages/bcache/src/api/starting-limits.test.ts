@@ -3,6 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { HandClock, until } from '@dcache/testing';
 import { closeAll, local, pair } from '#test/local.js';
 import { MemoryHub } from '../bus/memory-bus.js';
@@ -44,6 +45,26 @@ test('a starting node evicts nothing that the limits of its namespaces keep', as
     clock.pass(20_000);
     assert.deepEqual([keysOf(cache), cache.stats().evictions], [[10, 30, 300], 0]);
   }
+});
+
+test('the time to open a namespace begins when the node is ready, however long that takes', async (context) => {
+  const hub = new MemoryHub();
+  const clock = new HandClock();
+  const bus = hub.bus('old');
+  const old = await createCache({ clock, bus });
+  fill(old);
+  const lostReplies = context.mock.method(bus, 'send', () => {});
+  await setImmediate();
+  const starting = createCache({ maxKeys: 100, clock, bus: hub.bus('new') });
+  await setImmediate();
+  clock.pass(40_000);
+  const cache = await starting;
+  context.after(() => Promise.all([old, cache].map((node) => node.close({ timeout: 0 }))));
+  lostReplies.mock.restore();
+  clock.pass(2_000);
+  await cache.ready();
+  cache.namespace('products', { maxKeys: 1_000 });
+  assert.deepEqual(keysOf(cache), [10, 30, 300]);
 });
 
 test('a file that is loaded before the namespaces are opened loses nothing', async (context) => {

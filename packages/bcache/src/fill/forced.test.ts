@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { until } from '@dcache/testing';
 import { closeAll, local, pair } from '#test/local.js';
+import { MapStore } from '#test/map-store.js';
 import { Source } from '#test/source.js';
 
 const forced = { forceRefresh: true };
@@ -99,6 +100,24 @@ test('a forced refresh reaches the other nodes, even during their own fill or if
   await until('b has dropped its copy', () => !ownB!.has('k'));
   assert.equal(ownA!.get('k'), 'new');
   await closeAll([a, b]);
+});
+
+test('a forced refresh does not take its value from the second tier, and replaces the value there', async () => {
+  for (const mode of ['replicate', 'invalidate'] as const)
+    for (const result of ['new', undefined]) {
+      const store = new MapStore();
+      const [a, b] = await pair<string>({ store });
+      const [ownA, ownB] = [a, b].map((cache) => cache.namespace('own', { mode }));
+      await ownB!.getOrSet('k', () => 'old');
+      await b.set('seen', 'yes').flush();
+      await until('a has seen the time of b', () => a.has('seen'));
+      assert.equal(await ownA!.getOrSet('k', () => result, forced), result);
+      await until('b has dropped the old value', () => ownB!.get('k') !== 'old');
+      await closeAll([a, b]);
+      const { cache } = await local<string>({ store });
+      assert.equal(await cache.namespace('own', { mode }).getOrSet('k', () => 'missing'), result ?? 'missing', mode);
+      await cache.close();
+    }
 });
 
 test('every method that fills can force a refresh', async () => {
