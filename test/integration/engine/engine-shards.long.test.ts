@@ -47,6 +47,21 @@ describe('with a Redis Cluster as the engine,', { skip: noRedis }, () => {
     assert.equal(await wire.send('DBSIZE'), ':0\r\n');
   });
 
+  test('a RESP3 client gets RESP3 replies after a command that is split by key', async (t) => {
+    const wire = new RespWire(nodes[0]!.rpcPort);
+    t.after(() => wire.close());
+    await wire.send('HELLO', '3');
+    for (const split of ['MGET', 'DEL']) {
+      const replies = await wire.pipeline([
+        [split, '{r}a', '{r}b'],
+        ['HSET', '{r}hash', 'f', 'v'],
+        ['HGETALL', '{r}hash'],
+        ['DEL', '{r}hash'],
+      ]);
+      assert.equal(replies[2], '%1\r\n$1\r\nf\r\n$1\r\nv\r\n', split);
+    }
+  });
+
   test('writes to several shards that cannot be atomic are refused without an effect', async () => {
     const [wire] = wires as [RespWire];
     assert.match(await wire.send('MSET', 'a', '1', 'b', '2'), /^-CROSSSLOT /);
