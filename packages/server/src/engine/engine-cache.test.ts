@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CommandType, ReplyType } from '@dcache/protocol';
+import { DcacheError } from '@dcache/protocol/commands';
 import { HandClock } from '@dcache/testing';
 import { EngineCache } from './engine-cache.js';
 import type { EngineLink } from './engine-link.js';
@@ -36,6 +37,13 @@ test('reading ends above the limit of a request', async () => {
   const { cache, reads } = engine();
   await assert.rejects(cache.readMany(keys(5_000)), { code: 'too-large' });
   assert.ok(reads() <= 512);
+});
+
+test('a read of no keys, which clients use as a probe, fails if the engine is unreachable', async () => {
+  const link = { read: () => Promise.reject(new DcacheError('no-leader', 'the engine cannot be reached')) };
+  const cache = new EngineCache(link as unknown as EngineLink, new HandClock(), () => []);
+  await assert.rejects(cache.readMany([]), { code: 'no-leader' });
+  assert.deepEqual(await engine().cache.readMany([]), []);
 });
 
 test('a restore can continue after the end of its session', async () => {
