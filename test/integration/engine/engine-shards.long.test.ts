@@ -47,6 +47,17 @@ describe('with a Redis Cluster as the engine,', { skip: noRedis }, () => {
     assert.equal(await wire.send('DBSIZE'), ':0\r\n');
   });
 
+  test('a command on all shards keeps its place in a pipeline', async () => {
+    const replies = await wires[0]!.pipeline([
+      ['SET', 'a', '1'],
+      ['FLUSHALL'],
+      ['SET', 'b', '1'],
+      ['KEYS', '*'],
+      ['DEL', 'b'],
+    ]);
+    assert.deepEqual(replies.slice(3), ['*1\r\n$1\r\nb\r\n', ':1\r\n']);
+  });
+
   test('a RESP3 client gets RESP3 replies after a command that is split by key', async (t) => {
     const wire = new RespWire(nodes[0]!.rpcPort);
     t.after(() => wire.close());
