@@ -1,10 +1,11 @@
 // Searches for one bug in a process of its own, which the bug may block or end:
-// `search.mjs FILE core|driver|long|pipelines|stalls|calm|elections|usurpers|rebels|flickers|backups|deployments|settings|leaves FROM COUNT STORY`
+// `search.mjs FILE core|driver|long|pipelines|stalls|ahead|calm|elections|usurpers|rebels|flickers|backups|deployments|settings|leaves FROM COUNT STORY`
 // STORY is JSON, with further options of the run.
 import { pathToFileURL } from 'node:url';
 
 const [file, simulation, from, count, story] = process.argv.slice(2);
 const {
+  aheadRuns,
   pipelineRuns,
   simulate,
   simulateDeployment,
@@ -31,6 +32,7 @@ const runs = {
   long: {},
   pipelines: pipelineRuns,
   stalls: stallRuns,
+  ahead: { ...short, ...aheadRuns },
   calm,
   elections,
   usurpers,

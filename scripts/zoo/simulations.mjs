@@ -1,6 +1,7 @@
 // The simulations that `zoo.mjs` bundles with a bug.
 export { simulateLeaves } from '../../packages/serf/test/dist/simulation/leaves.js';
 export {
+  aheadRuns,
   pipelineRuns,
   simulate,
   simulateDeployment,

@@ -2,6 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { aheadTestBugs } from './ahead-bugs.mjs';
 import { orderBugs } from './order-bugs.mjs';
 import { syncBugs } from './sync-bugs.mjs';
 
@@ -33,7 +34,7 @@ const unitBugs = [
   },
 ].map((bug) => ({ test: bug.file.replace(/js$/, 'test.js'), ...bug }));
 
-export const testBugs = [...syncBugs, ...unitBugs, ...orderBugs];
+export const testBugs = [...syncBugs, ...unitBugs, ...orderBugs, ...aheadTestBugs];
 
 const pathOf = (file) => fileURLToPath(new URL(`../../packages/${file}`, import.meta.url));
 

@@ -17,6 +17,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { build } from 'esbuild';
+import { aheadBugs } from './ahead-bugs.mjs';
 import { backupBugs } from './backup-bugs.mjs';
 import { changeBugs } from './change-bugs.mjs';
 import { commandBugs } from './command-bugs.mjs';
@@ -31,6 +32,7 @@ const packages = join(dirname(fileURLToPath(import.meta.url)), '../..', 'package
 const entry = join(packages, 'sim', 'dist', 'index.js');
 const bugs = [
   ...raftBugs,
+  ...aheadBugs,
   ...serfBugs,
   ...serverBugs,
   ...backupBugs,

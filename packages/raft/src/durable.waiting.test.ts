@@ -196,15 +196,15 @@ test('an append is acknowledged only when it is on disk (pitfall 3; Raft §5, fi
   await written;
 });
 
-test('a leader with a blocked disk transfers its leadership, because it cannot acknowledge writes', async () => {
+test('a leader with a blocked disk transfers its leadership, and acknowledges what the others have stored', async () => {
   await using cluster = new TestCluster();
   const disks = await durableThree(cluster);
   disks.get(1)!.holdSyncs = true;
-  const stuck = codeOf(cluster.node(1).propose(utf8('a=1')));
+  const written = codeOf(cluster.node(1).propose(utf8('a=1')));
   const next = await cluster.leader([2, 3]);
   await retry(async () => (await cluster.leader([2, 3])).propose(utf8('b=1')));
   await until('the next leader has applied the write', () => cluster.map(next.id).values.get('b') === '1');
-  assert.equal(await stuck, 'unknown-outcome');
+  assert.equal(await written, 'resolved');
   disks.get(1)!.holdSyncs = false;
   disks.get(1)!.releaseSyncs();
   await until('the one that stood still has applied the write', () => cluster.map(1).values.get('b') === '1');

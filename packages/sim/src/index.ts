@@ -45,6 +45,7 @@ export { type Effect, findStaleRead, type StaleRead } from './checker/stale.js';
 export { enumerate } from './failover/choices.js';
 export { episodes, simulateFailover, stories } from './failover/run.js';
 export { HistoryRecorder, type Operation } from './history.js';
+export { aheadRuns } from './nodes/ahead-of-disk.js';
 export { applicationEvents } from './nodes/applications.js';
 export { simulateDeployment } from './nodes/deployment.js';
 export { countedEvents, type DriverFault, lossFaults } from './nodes/faults.js';

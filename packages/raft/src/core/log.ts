@@ -1,4 +1,5 @@
 import { AssertionError } from '@dcache/base';
+import { ApplyLimit } from './apply-limit.js';
 import { countWithin, entriesSize } from './entry-size.js';
 import type { LogReader } from './log-reader.js';
 import { type Entry, noEntries, type Snapshot } from './message.js';
@@ -12,6 +13,7 @@ import { Unstable } from './unstable.js';
  */
 export class RaftLog {
   readonly unstable: Unstable;
+  readonly applyLimit: ApplyLimit;
   /** Highest index that is known to be stored on a quorum. */
   committed: number;
   /** Highest index that has been handed to the driver to apply. */
@@ -26,7 +28,7 @@ export class RaftLog {
   /** Whether `nextCommitted` is holding back entries until the driver has applied earlier ones. */
   #isApplyingPaused = false;
 
-  constructor(storage: LogReader, maxApplyingBytes: number, trace: Trace | undefined) {
+  constructor(storage: LogReader, maxApplyingBytes: number, trace: Trace | undefined, maxAheadBytes = 0) {
     this.#storage = storage;
     this.#maxApplyingBytes = maxApplyingBytes;
     this.#trace = trace;
@@ -35,6 +37,7 @@ export class RaftLog {
     this.applying = snapshotIndex;
     this.applied = snapshotIndex;
     this.unstable = new Unstable(storage.lastIndex() + 1, trace);
+    this.applyLimit = new ApplyLimit(this.unstable, maxAheadBytes);
   }
 
   get firstIndex(): number {
@@ -173,8 +176,8 @@ export class RaftLog {
 
   /**
    * Returns the next committed entries to apply. Returns none while a preceding snapshot is being written, or while
-   * `maxApplyingBytes` of entries are being applied. If `allowUnstable` is set, includes entries that are not on disk
-   * yet, which the same `Ready` writes.
+   * `maxApplyingBytes` of entries are being applied. If `allowUnstable` is set, includes all entries that are not on
+   * disk yet, which the same `Ready` writes. Otherwise, `applyLimit` decides.
    */
   nextCommitted(allowUnstable: boolean): readonly Entry[] {
     if (!this.hasNextCommitted(allowUnstable)) return noEntries;
@@ -246,7 +249,7 @@ export class RaftLog {
   }
 
   #maxAppliable(allowUnstable: boolean): number {
-    return allowUnstable ? this.committed : Math.min(this.committed, this.unstable.offset - 1);
+    return allowUnstable ? this.committed : this.applyLimit.lastIndex(this.committed);
   }
 }
 

@@ -53,6 +53,11 @@ export interface RawNodeOptions {
    * restart with the same id while responses to those requests can still arrive. Default false.
    */
   readonly asyncStorageWrites?: boolean;
+  /**
+   * With asynchronous storage, the maximum size of the committed entries that are applied before they are on this node's
+   * disk. Each entry counts as 1 KiB more than its data. Membership changes always wait for the disk. Default 0.
+   */
+  readonly maxApplyAheadSize?: number;
   /** Whether a follower drops proposals instead of forwarding them to the leader. Default false. */
   readonly disableProposalForwarding?: boolean;
   /** Accepts a configuration change while another is pending. For tests. Default false. */
@@ -90,6 +95,7 @@ export function resolveOptions(options: RawNodeOptions): ResolvedOptions {
     maxInflightMessages: options.maxInflightMessages ?? 256,
     maxInflightBytes: options.maxInflightBytes ?? Number.POSITIVE_INFINITY,
     asyncStorageWrites: options.asyncStorageWrites ?? false,
+    maxApplyAheadSize: options.maxApplyAheadSize ?? 0,
     disableProposalForwarding: options.disableProposalForwarding ?? false,
     disableConfChangeValidation: options.disableConfChangeValidation ?? false,
     stepDownOnRemoval: options.stepDownOnRemoval ?? true,
@@ -105,6 +111,7 @@ export function resolveOptions(options: RawNodeOptions): ResolvedOptions {
   checkSize('maxCommittedSizePerReady', resolved.maxCommittedSizePerReady, 1);
   checkSize('maxUncommittedSize', resolved.maxUncommittedSize, 1);
   checkSize('maxInflightBytes', resolved.maxInflightBytes, 1);
+  checkSize('maxApplyAheadSize', resolved.maxApplyAheadSize, 0);
   if (resolved.readOnly !== 'safe' && resolved.readOnly !== 'lease')
     throw new TypeError(`readOnly must be 'safe' or 'lease', got ${String(resolved.readOnly)}`);
   if (resolved.readOnly === 'lease' && !resolved.checkQuorum)

@@ -292,8 +292,8 @@ export class DiskStorage implements LogStorage {
   /** Removes the entries up to `index`, but never those that the snapshot on disk does not cover. */
   compact(index: number): void {
     const last = Math.min(index, this.#snapshot?.index ?? 0, this.lastIndex());
-    if (last < this.firstIndex()) return;
-    this.#entries.compact(last);
+    if (last >= this.firstIndex()) this.#entries.compact(last);
+    // Entries that were removed before they were written can have filled further files since.
     this.#segments.removeUpTo(last);
   }
 
@@ -417,8 +417,10 @@ export class DiskStorage implements LogStorage {
       vote: term >= metadata.term ? vote : noNode,
       commit: Math.max(commit, metadata.index),
     };
-    // If the log lacks the snapshot's last entry, the process ended after a leader's snapshot became durable, but
-    // before the log recorded it. The old log is then obsolete, so discard it.
-    if (this.term(metadata.index) !== metadata.term) await this.#reset(metadata, this.#hardState);
+    if (this.term(metadata.index) === metadata.term) return;
+    // The log lacks the snapshot's last entry: the snapshot came from a leader, or the state was ahead of the disk. The
+    // old log is obsolete, so discard it. Free its files first, because the disk may be too full to record that.
+    this.#segments.removeUpTo(metadata.index);
+    await this.#reset(metadata, this.#hardState);
   }
 }

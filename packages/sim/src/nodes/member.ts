@@ -20,6 +20,7 @@ import { SimulatedNode } from '../platform/simulated-node.js';
 import { slowFileSystem } from '../platform/slow-disk.js';
 import type { Scheduler } from '../scheduler.js';
 import { Violation } from '../violation.js';
+import { AheadOfDisk } from './ahead-of-disk.js';
 import { clusterId, hostOf, voterLimit, zoneOf } from './layout.js';
 import { observedMachine } from './machine.js';
 import { type DriverMutation, publishAgain } from './mutation.js';
@@ -88,6 +89,7 @@ export class Member {
   readonly id: NodeId;
   /** A node in memory that restarts has a new id and the same name. */
   readonly name: string;
+  readonly ahead: AheadOfDisk;
   readonly #world: MemberWorld;
   readonly #disk: SimulatedDisk;
   readonly #promises: Promises;
@@ -114,6 +116,7 @@ export class Member {
     this.id = id;
     this.name = name;
     this.#world = world;
+    this.ahead = new AheadOfDisk(world);
     this.#wallAheadMs = world.wallAheadMs(id);
     this.#promises = new Promises(id, electionTicks * tickMs);
     this.#disk = new SimulatedDisk({ random: new SeededRandom(world.scheduler.below(2 ** 31)) });
@@ -144,7 +147,9 @@ export class Member {
 
   /** Whether its disk has hung or had limited space after this time. */
   hadDiskFaultSince(sinceMs: number): boolean {
-    return this.#world.isDurable && Math.max(this.#hangsUntilMs, this.#fullUntilMs) > sinceMs;
+    return (
+      this.#world.isDurable && Math.max(this.#hangsUntilMs, this.ahead.logHangsUntilMs, this.#fullUntilMs) > sinceMs
+    );
   }
 
   /** Whether near caches still rely on its leadership of a term before this one. */
@@ -180,6 +185,7 @@ export class Member {
   /** Syncs that begin from now on no longer hang. */
   repairDisk(): void {
     this.#hangsUntilMs = Math.min(this.#hangsUntilMs, this.#world.scheduler.nowMs);
+    this.ahead.logHangsUntilMs = Math.min(this.ahead.logHangsUntilMs, this.#world.scheduler.nowMs);
   }
 
   /** Flips a bit in the log. The node must continue to work, or end with an error that names the file. (Pitfall 6) */
@@ -256,6 +262,7 @@ export class Member {
   #end(): void {
     if (this.#process === undefined) return;
     const process = this.#process;
+    this.ahead.ended();
     this.#process = undefined;
     this.#node = undefined;
     process.end();
@@ -266,7 +273,8 @@ export class Member {
     const random = new SeededRandom(scheduler.below(2 ** 31));
     const { clock } = process;
     const isLying = mutation === 'sync-does-nothing';
-    const takesMs = (): number => Math.max(syncMs(), this.#hangsUntilMs - scheduler.nowMs);
+    const takesMs = (isLogWrite: boolean): number =>
+      Math.max(syncMs(), Math.max(this.#hangsUntilMs, isLogWrite ? this.ahead.logHangsUntilMs : 0) - scheduler.nowMs);
     const disk = isDurable
       ? await DiskStorage.open({
           directory,
@@ -280,6 +288,7 @@ export class Member {
       : undefined;
     const storage = disk ?? new MemoryStorage();
     if (isDurable) this.#promises.started(storage);
+    if (disk) this.ahead.opened(disk);
     const { pool, service, isEmbedded, watchBytes, removeFailedAfterMs = 4_000 } = this.#world;
     const node = new SimulatedNode({
       name: this.name,
@@ -338,6 +347,7 @@ export class Member {
     this.#node = node;
     this.#startedMs = scheduler.nowMs;
     const raft = node.group.log.node;
+    this.ahead.started(raft);
     const propose = raft.propose.bind(raft);
     raft.propose = (data) =>
       propose(data).catch((error: unknown) => {

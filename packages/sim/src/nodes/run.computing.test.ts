@@ -4,6 +4,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { eventually, seedCount, turn } from '@dcache/testing';
 import { counted, hold, runApart, sum } from '#test/runs.js';
+import { aheadEvents, aheadRuns } from './ahead-of-disk.js';
 import { lossFaults } from './faults.js';
 import { pipelineEvents, pipelineRuns } from './pipelines.js';
 import { publisherEvents } from './publishers.js';
@@ -36,6 +37,11 @@ test('a full disk does not delay the messages that follow a subscription change'
 test('while disks hang for longer than each timeout, no command runs twice, and each ends in time', async () => {
   const summaries = await hold(seedCount(15), stallRuns);
   assert.ok(counted(summaries, 'stall checked') > 3 * summaries.length);
+});
+
+test('nodes that crash or lose power while their state is ahead of their disk lose no acknowledged data', async () => {
+  const summaries = await hold(seedCount(40, 8), aheadRuns);
+  for (const event of aheadEvents) assert.ok(counted(summaries, event) > 0, event);
 });
 
 test('while all clocks are right, no TTL ends early after pauses, suspensions and restarts', async () => {

@@ -8,7 +8,7 @@ import { newAccounts } from './requests.js';
  * Faults with several steps. Random faults rarely cause such sequences, but they have occurred in practice. Some bugs
  * of `scripts/zoo` are only found by these.
  */
-export type StagedFault = 'lag' | 'deaf transfer' | 'rebel' | 'usurper' | 'flicker' | 'comeback';
+export type StagedFault = 'lag' | 'deaf transfer' | 'rebel' | 'usurper' | 'flicker' | 'comeback' | 'ahead';
 
 export class StagedFaults {
   readonly #cluster: DriverCluster;
@@ -38,6 +38,8 @@ export class StagedFaults {
         return this.#flicker(4);
       case 'comeback':
         return this.#comeback(leader);
+      case 'ahead':
+        return this.#ahead(leader);
     }
   }
 
@@ -162,6 +164,29 @@ export class StagedFaults {
       for (const [at, id] of others.entries()) connections.partition([id], others.slice(at + 1));
     });
     this.#later(workMs, () => connections.heal());
+    return true;
+  }
+
+  /**
+   * The log of one node hangs, so that its state and its snapshots get ahead of it. Sometimes a second log hangs too, which can
+   * leave new entries with a minority. Then these nodes end, or all nodes lose power.
+   */
+  #ahead(leader: Member): boolean {
+    const { scheduler, settings } = this.#cluster;
+    const hangMs = scheduler.between(200, 2_500);
+    if (!settings.isDurable || !this.#begin(hangMs + 1_000)) return false;
+    const members = this.#cluster.staying();
+    const slow = new Set([scheduler.chance(0.5) ? leader : scheduler.pick(members)]);
+    if (scheduler.chance(0.3)) slow.add(scheduler.pick(members));
+    for (const { ahead } of slow) ahead.logHangsUntilMs = scheduler.nowMs + hangMs;
+    this.#later(scheduler.between(0.5, 1.1) * hangMs, () => {
+      for (const member of scheduler.chance(0.3) ? members : slow) {
+        if (!member.isUp) continue;
+        if (scheduler.chance(0.8)) member.crash();
+        else member.kill();
+        scheduler.after(scheduler.between(1, 1_000), () => this.#cluster.restart(member));
+      }
+    });
     return true;
   }
 

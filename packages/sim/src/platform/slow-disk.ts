@@ -4,18 +4,18 @@ import type { VirtualProcess } from './process.js';
 
 /**
  * Returns `files` with syncs that take `syncMs()` of virtual time, during which the process may be paused or end. For a
- * mutation test, syncs can also do nothing.
+ * mutation test, syncs can also do nothing. `isLogWrite` tells writes of entries from the syncs of other files.
  */
 export function slowFileSystem(
   files: FileSystem,
   scheduler: Scheduler,
   process: VirtualProcess,
-  syncMs: () => number,
+  syncMs: (isLogWrite: boolean) => number,
   isLying: boolean,
 ): FileSystem {
-  const passed = (): Promise<void> =>
+  const passed = (isLogWrite = false): Promise<void> =>
     new Promise((resolve) => {
-      scheduler.after(syncMs(), () => process.post(resolve));
+      scheduler.after(syncMs(isLogWrite), () => process.post(resolve));
     });
   return {
     ...files,
@@ -27,7 +27,7 @@ export function slowFileSystem(
   };
 }
 
-function slowFile(file: DiskFile, passed: () => Promise<void>, isLying: boolean): DiskFile {
+function slowFile(file: DiskFile, passed: (isLogWrite?: boolean) => Promise<void>, isLying: boolean): DiskFile {
   return {
     size: () => file.size(),
     write: (bytes, position) => file.write(bytes, position),
@@ -38,7 +38,7 @@ function slowFile(file: DiskFile, passed: () => Promise<void>, isLying: boolean)
     close: () => file.close(),
     writeDurably: async (bytes, position) => {
       await file.write(bytes, position);
-      await passed();
+      await passed(/* isLogWrite */ true);
       if (!isLying) await file.sync();
     },
     sync: async () => {

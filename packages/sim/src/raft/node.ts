@@ -177,6 +177,8 @@ export class SimNode {
     if (snapshot === undefined || snapshot.metadata.index <= stored) return;
     const { index } = snapshot.metadata;
     if (index > this.#life.status.applied) return;
+    // This disk keeps its snapshot in the log, so the snapshot cannot overtake the entries.
+    if (this.disk.term(index) !== snapshot.metadata.term) return;
     this.#world.note(`compact ${this.id} at ${index} keep ${keep}`);
     this.disk.write({ ownSnapshot: snapshot, compactTo: Math.max(0, index - keep) });
     this.disk.sync();

@@ -266,9 +266,9 @@ class Run {
 
 function drawSettings(scheduler: Scheduler): Omit<NodeSettings, 'mutation'> {
   const checkQuorum = scheduler.chance(0.8);
-  return {
+  const settings = {
     isAsync: scheduler.chance(0.4),
-    readOnly: 'safe',
+    readOnly: 'safe' as const,
     checkQuorum,
     preVote: checkQuorum && scheduler.chance(0.8),
     electionTicks: scheduler.pick([5, 10]),
@@ -277,6 +277,8 @@ function drawSettings(scheduler: Scheduler): Omit<NodeSettings, 'mutation'> {
     maxInflightMessages: scheduler.pick([1, 3, 256]),
     isDurable: scheduler.chance(0.7),
   };
+  // Small windows go with a limit of two entries.
+  return { ...settings, maxApplyAheadSize: settings.maxInflightMessages === 3 ? 3_000 : 1024 * 1024 };
 }
 
 function drawFaults(scheduler: Scheduler): FaultPlan {

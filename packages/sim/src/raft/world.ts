@@ -14,6 +14,7 @@ export interface NodeSettings {
   readonly maxSizePerMessage: number;
   readonly maxCommittedSizePerReady: number;
   readonly maxInflightMessages: number;
+  readonly maxApplyAheadSize: number;
   /** Whether the disk keeps its data after a restart. */
   readonly isDurable: boolean;
   readonly mutation: Mutation | undefined;

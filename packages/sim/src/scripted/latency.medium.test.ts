@@ -11,6 +11,14 @@ test('writes do not wait for the slow disk of a lease holder', async () => {
   }
 });
 
+test('one slow disk delays no request on any node', async () => {
+  for (const slow of ['leader', 'follower'] as const) {
+    const traffic = { workload: 'page', at: 'all', hasReaders: true, rate: 20, calls: 60 } as const;
+    const { p99Ms } = await simulateLatency({ ...zones, ...traffic, slow, slowSyncMs: 500 });
+    assert.ok(p99Ms < 50, `${p99Ms} ms with a slow ${slow}`);
+  }
+});
+
 test('a lease holder that pauses repeatedly delays few writes', async () => {
   const { meanMs } = await simulateLatency({
     ...zones,

@@ -1,0 +1,74 @@
+// Bugs in the rules for a state that is ahead of its disk (docs/design/log.md#slow-disks).
+
+export const aheadBugs = [
+  {
+    name: 'replies-from-a-minority',
+    story: 'a leader counts its own unwritten entries, and replies while only a minority has stored them',
+    file: 'raft/dist/core/replication.js',
+    edits: [
+      [
+        'state.acknowledge(state.id, first + positioned.length - 1);',
+        'state.tracker.get(state.id)?.acknowledge(state.log.lastIndex); if (state.tracker.members.length === 1) tryCommit(state);',
+      ],
+    ],
+  },
+  {
+    name: 'keeps-a-log-behind-its-snapshot',
+    story: 'after a crash, a node continues a log that ends before its own snapshot',
+    file: 'raft/dist/disk/disk-storage.js',
+    edits: [['if (this.term(metadata.index) === metadata.term)', 'if (true)']],
+  },
+  {
+    name: 'applies-all-that-it-is-writing',
+    story: 'a node applies unwritten entries beyond the commit index',
+    file: 'raft/dist/core/log.js',
+    edits: [
+      [
+        'this.commitTo(Math.min(commit, lastNew));',
+        'this.commitTo(lastNew > this.unstable.offset ? lastNew : Math.min(commit, lastNew));',
+      ],
+    ],
+  },
+].map((bug) => ({ ...bug, simulation: 'ahead' }));
+
+const limitBugs = [
+  {
+    name: 'changes-members-ahead-of-the-disk',
+    story: 'a membership change takes effect before this node has stored it',
+    edits: [['type !== EntryType.normal', 'false']],
+  },
+  {
+    name: 'runs-ahead-without-limit',
+    story: 'the unwritten entries of a hung disk fill the memory',
+    edits: [['bytes > this.#maxBytes', 'false']],
+  },
+  {
+    name: 'runs-ahead-of-a-full-disk',
+    story: 'the state outgrows the space for its snapshot',
+    edits: [[' || this.isSuspended', '']],
+  },
+].map((bug) => ({ ...bug, file: 'raft/dist/core/apply-limit.js', test: 'raft/dist/core/apply-limit.test.js' }));
+
+const spaceBugs = [
+  {
+    name: 'snapshot-waits-for-the-log',
+    story: 'a snapshot waits for the log, which waits for the space that only the snapshot can free',
+    file: 'raft/dist/snapshot/compactor.js',
+    edits: [['const file = await', 'await storage.append([], undefined); const file = await']],
+  },
+  {
+    name: 'keeps-files-written-late',
+    story: 'entries that were written after their compaction fill the disk',
+    file: 'raft/dist/disk/disk-storage.js',
+    edits: [['if (last >= this.firstIndex())', 'if (last < this.firstIndex()) return;']],
+  },
+  {
+    name: 'starts-without-freeing-the-log',
+    story: 'a start waits for the space that the obsolete log occupies',
+    file: 'raft/dist/disk/disk-storage.js',
+    edits: [['this.#segments.removeUpTo(metadata.index);', '']],
+  },
+].map((bug) => ({ ...bug, test: 'raft/dist/slow-disk.waiting.test.js' }));
+
+/** The simulation has small entries, and frees each full disk in the end, so tests must find these. */
+export const aheadTestBugs = [...limitBugs, ...spaceBugs];
