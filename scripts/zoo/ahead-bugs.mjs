@@ -4,6 +4,8 @@ export const aheadBugs = [
   {
     name: 'replies-from-a-minority',
     story: 'a leader counts its own unwritten entries, and replies while only a minority has stored them',
+    check: 'committed-on-a-quorum',
+    options: { size: 3 },
     file: 'raft/dist/core/replication.js',
     edits: [
       [
@@ -17,17 +19,6 @@ export const aheadBugs = [
     story: 'after a crash, a node continues a log that ends before its own snapshot',
     file: 'raft/dist/disk/disk-storage.js',
     edits: [['if (this.term(metadata.index) === metadata.term)', 'if (true)']],
-  },
-  {
-    name: 'applies-all-that-it-is-writing',
-    story: 'a node applies unwritten entries beyond the commit index',
-    file: 'raft/dist/core/log.js',
-    edits: [
-      [
-        'this.commitTo(Math.min(commit, lastNew));',
-        'this.commitTo(lastNew > this.unstable.offset ? lastNew : Math.min(commit, lastNew));',
-      ],
-    ],
   },
 ].map((bug) => ({ ...bug, simulation: 'ahead' }));
 

@@ -8,6 +8,7 @@ import type { NodeView } from '../recording.js';
 import type { Scheduler } from '../scheduler.js';
 import type { TraceLog } from '../trace.js';
 import { Violation } from '../violation.js';
+import { checkStored } from './ahead-of-disk.js';
 import { startBareAgent } from './bare-agent.js';
 import { ChangeLog } from './change-log.js';
 import { voterLimit, zoneOf } from './layout.js';
@@ -172,6 +173,7 @@ export class DriverCluster {
       note: (text) => this.note(text),
       started: (node) => this.onStarted(node),
       counted: (what) => this.count(what),
+      replied: (status) => this.#check(() => checkStored(status, this.members.values())),
       told: (code) => {
         this.told[code] = (this.told[code] ?? 0) + 1;
       },

@@ -9,6 +9,7 @@ import {
   RaftError,
   type RaftErrorCode,
   type RaftNodeOptions,
+  type RaftStatus,
   SimulatedDisk,
   type Transport,
 } from '@dcache/raft';
@@ -59,6 +60,8 @@ export interface MemberWorld {
   started(node: SimulatedNode): void;
   /** Called for each event that is counted. */
   counted(what: string): void;
+  /** Called when a proposal has succeeded on a node with this status. */
+  replied(status: RaftStatus): void;
   /** Called when Raft has refused a proposal with this code. */
   told(code: RaftErrorCode): void;
   /** The error of the wall clock for a new process. */
@@ -350,10 +353,16 @@ export class Member {
     this.ahead.started(raft);
     const propose = raft.propose.bind(raft);
     raft.propose = (data) =>
-      propose(data).catch((error: unknown) => {
-        if (error instanceof RaftError) this.#world.told(error.code);
-        throw error;
-      });
+      propose(data).then(
+        (reply) => {
+          this.#world.replied(raft.status());
+          return reply;
+        },
+        (error: unknown) => {
+          if (error instanceof RaftError) this.#world.told(error.code);
+          throw error;
+        },
+      );
     const lendLease = raft.lendLease.bind(raft);
     raft.lendLease = () => {
       const ms = lendLease();
