@@ -84,6 +84,24 @@ test('an aborted attempt was not sent while connections fail, but may have been 
   assert.equal(await kindAfterAbort(), 'aborted, unknown');
 });
 
+test('the reply to a write is no progress while a read is waiting', async () => {
+  const fake = await start('n0');
+  const link = new Link(fake.address, { tls: undefined, token: undefined });
+  started.push({ stop: async () => link.close() });
+  const limit = { deadlineMs: performance.now() + 600_000, signal: undefined, isMovable: true, needsLeader: true };
+  const call = (isWrite: boolean) =>
+    link.call(cacheServiceV1.get, v1GetRequest(new Uint8Array(1), undefined), { ...limit, isWrite });
+  fake.onGet.push('silence');
+  const read = call(false).catch(() => {});
+  await until('the server has the read', () => fake.gets === 1);
+  await call(true);
+  assert.equal(link.activity().progress, 0);
+  link.moveCalls();
+  await read;
+  await call(true);
+  assert.equal(link.activity().progress, 1);
+});
+
 test('a stalled server loses only the calls that can be repeated, and a reply without a leader does not end its avoidance', async () => {
   const fake = await start('n0');
   const link = new Link(fake.address, { tls: undefined, token: undefined });
