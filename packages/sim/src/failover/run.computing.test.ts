@@ -22,6 +22,7 @@ const sites: Readonly<Record<string, Case>> = {
   'deleted objects': { expect: '1' },
   'one of two killed': { network: 'peers', expect: '2' },
   'takeover at a minority': { network: 'peers', expect: '3' },
+  'backup ahead of a disk': { disk: 'true' },
   'copied folder': { disk: 'true', network: 'none' },
   'disk behind its backup': { disk: 'true', network: 'none' },
   'partition heals during an outage': { maxAgeMs: '0' },
@@ -126,6 +127,7 @@ for (const [episode, event] of [
   ['second instance', 'joined its successor'],
   ['stale addresses', 'lost writes'],
   ['newcomer after a short visit', 'discovered'],
+  ['backup ahead of a disk', 'ahead of its disk'],
 ] as const)
   test(`the episode "${episode}" reaches the event "${event}"`, async () => {
     for (let seed = 1; seed <= 50; seed++) {

@@ -4,6 +4,7 @@ import { settle } from '../platform/turn.js';
 import { Scheduler } from '../scheduler.js';
 import { TraceLog } from '../trace.js';
 import { Violation } from '../violation.js';
+import { backupAheadOfDisk } from './ahead-of-disk.js';
 import { busyEpisodes } from './busy.js';
 import { type Case, type Choice, Choices } from './choices.js';
 import { withDiscovery } from './discovery-episodes.js';
@@ -24,6 +25,7 @@ const servesMs = 10_000 + 4 * takeoverMs;
 /** These begin with one new instance that has a network, so random histories do not contain them. */
 const staged: Readonly<Record<string, Episode>> = {
   'one fault': oneFault,
+  'backup ahead of a disk': backupAheadOfDisk,
   'healthy after deployments': healthyAfterDeployments,
   ...busyEpisodes,
   ...leaseEpisodes,

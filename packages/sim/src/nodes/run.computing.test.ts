@@ -117,7 +117,7 @@ test('while a majority has free disk space, no write is refused because of a ful
 test('full disks end no node and lose no acknowledged data, also with partitions and crashes', async () => {
   const faults = ['full', 'full', 'full-one', 'crash', 'split', 'isolate', 'heal', 'pause', 'transfer'] as const;
   // This matters in one of six runs.
-  const summaries = await hold(seedCount(30), { size: 3, isDurable: true, faults });
+  const summaries = await hold(seedCount(30, 15), { size: 3, isDurable: true, faults });
   assert.ok(
     summaries.some(({ told }) => (told['disk-full'] ?? 0) > 0),
     'no disk was full when it mattered',
