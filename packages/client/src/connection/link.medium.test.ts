@@ -3,8 +3,9 @@ import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { pipeline } from 'node:stream';
 import { afterEach, test } from 'node:test';
+import { realClock } from '@dcache/base';
 import { cacheService, cacheServiceV1, grpcEmpty, v1GetRequest } from '@dcache/protocol';
-import { eventually, freePort, until } from '@dcache/testing';
+import { eventually, freePort, turn, until } from '@dcache/testing';
 import { FakeServer } from '#test/fake-server.js';
 import { Client } from '../client.js';
 import { Link } from './link.js';
@@ -100,6 +101,27 @@ test('the reply to a write is no progress while a read is waiting', async () => 
   await read;
   await call(true);
   assert.equal(link.activity().progress, 1);
+});
+
+test('a server that still completes writes loses only its reads', async (t) => {
+  const nowMs = realClock.monotonicMs();
+  t.mock.method(realClock, 'monotonicMs', () => nowMs);
+  const fake = await start('n0');
+  const link = new Link(fake.address, { tls: undefined, token: undefined });
+  started.push({ stop: async () => link.close() });
+  const limit = { deadlineMs: nowMs + 600_000, signal: undefined, isMovable: true, needsLeader: true };
+  const call = (isWrite: boolean) =>
+    link
+      .call(cacheServiceV1.get, v1GetRequest(new Uint8Array(1), undefined), { ...limit, isWrite })
+      .catch(({ failure }) => failure.error.code);
+  fake.onGet.push('silence', 'silence');
+  const waiting = Promise.all([call(false), call(true)]);
+  await until('the server has both calls', () => fake.gets === 2);
+  await call(true);
+  link.moveCalls();
+  await turn();
+  link.close();
+  assert.deepEqual(await waiting, ['timeout', 'closed']);
 });
 
 test('a stalled server loses only the calls that can be repeated, and a reply without a leader does not end its avoidance', async () => {
