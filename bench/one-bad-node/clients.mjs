@@ -22,8 +22,12 @@ export async function openClients(bench, addresses) {
     const open = (more) => new Redis({ ...options, ...more }).on('error', () => {});
     const sentinels = addresses.map((host) => ({ host, port: 26379 }));
     clients[`sentinel${suffix}`] = sendThrough([open({ sentinels, name: 'cache', failoverDetector: true })]);
-    for (const name of ['balanced', 'service'])
-      clients[`${name}${suffix}`] = sendThrough(addresses.map(() => open({ port: proxyPorts[name] })));
+    for (const name of ['balanced', 'service']) {
+      const pool = addresses.map(() => open({ port: proxyPorts[name] }));
+      // HAProxy gives each node one of these connections only if no others arrive in between.
+      await Promise.all(pool.map((connection) => once(connection, 'ready')));
+      clients[`${name}${suffix}`] = sendThrough(pool);
+    }
   }
   return { ...clients, http: sendHttp };
 }
