@@ -16,6 +16,9 @@ import { deriveRoot } from '../security/derived-certificate.js';
 import { ClientTls } from './client-tls.js';
 
 const firstSeed = Number(process.env['PROPERTY_SEED'] ?? 1);
+/** With this seed, `node:http` pauses its parser while TLS has further decrypted bytes. */
+const pausingSeed = 418_664_393;
+const seeds = [pausingSeed, ...Array.from({ length: seedCount(600, 40) }, (_, at) => firstSeed + at)];
 const authority = new TestCa(temporaryDirectory('handover-'), 'ca');
 const { cert, key } = authority.issue('localhost');
 
@@ -73,7 +76,7 @@ for (const owner of ['the main thread', 'I/O threads', 'the port of an embedded 
 
       for (const [name, { generate, last, check }] of Object.entries(protocols))
         test(`pipelined ${name} requests store the bytes that were sent, wherever the stream is cut`, async () => {
-          for (let seed = firstSeed; seed < firstSeed + seedCount(600, 40); seed++) {
+          for (const seed of seeds) {
             const random = new SeededRandom(seed);
             const pipeline = generate(random, `${name}-${seed}`);
             const responses = await exchange(random, Buffer.concat([...pipeline.requests, last]));
