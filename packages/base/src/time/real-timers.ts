@@ -51,7 +51,7 @@ export const realTimers: Pick<typeof globalThis, TimerName> & Pick<NodeJS.Proces
   nextTick: original(host.process, 'nextTick'),
 };
 
-/** Fake timers replace the method of the object, not that of its class. In Bun, only the object has it. */
+/** Fake timers replace the object's method, but not the prototype's. In Bun, only the object has the method. */
 export const realMonotonicMs: () => number = (Object.getPrototypeOf(performance).now ?? performance.now).bind(
   performance,
 );

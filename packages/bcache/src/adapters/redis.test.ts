@@ -189,7 +189,7 @@ test('the bus changes to another node of a cluster if its node fails or is remov
   assert.deepEqual(connections(), [0, 0, 2]);
 });
 
-test('Redis buffers little when all instances write at once, and each receives everything in order', async () => {
+test('Redis buffers little when all instances write concurrently, and each receives everything in order', async () => {
   for (const [count, largeBytes] of [
     [2, 6 * mebibyte],
     [8, 300_000],

@@ -2,7 +2,7 @@ import type { BatchOutcome } from '@dcache/protocol';
 import type { Call } from './call.js';
 
 /**
- * The maximum number of reads that share one result. Their copies are all made at once, so without this limit, a small
+ * The maximum number of reads that share one result. Their copies are made in one turn, so without this limit, a small
  * response could take gigabytes.
  */
 const maxSharers = 32;

@@ -418,7 +418,7 @@ export class DiskStorage implements LogStorage {
       commit: Math.max(commit, metadata.index),
     };
     if (this.term(metadata.index) === metadata.term) return;
-    // The log lacks the snapshot's last entry: the snapshot came from a leader, or the state was ahead of the disk. The
+    // The snapshot's last entry is not in the log: the snapshot came from a leader, or was ahead of the disk. The
     // old log is obsolete, so discard it. Free its files first, because the disk may be too full to record that.
     this.#segments.removeUpTo(metadata.index);
     await this.#reset(metadata, this.#hardState);

@@ -62,7 +62,7 @@ test('near its end, a session is renewed only by a write that follows a reply fr
   assert.deepEqual(renewals([12, 11], [11, 11], [13, 11], [14, 14]), [false, false, false, true]);
 });
 
-test('the writes of a batch have positions between those of its neighbours', () => {
+test('the writes of a batch have positions between the previous and the next write', () => {
   const positions = [0, maxBatchCalls - 1].map((at) => positionOf(stampOfStep(stamp(1, 5), at).sequence));
   assert.ok(positionOf(4) < positions[0]! && positions[0]! < positions[1]! && positions[1]! < positionOf(6));
 });

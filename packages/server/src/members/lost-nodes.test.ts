@@ -117,7 +117,7 @@ test('a member that keeps running after it has announced its shutdown is lost if
   assert.deepEqual(lost.list(), ['c']);
 });
 
-test('many members that stop at once do not displace a lost node from the list', () => {
+test('many members that stop together do not displace a lost node from the list', () => {
   const { lost, join, report, remove } = cluster();
   const names = Array.from({ length: 70 }, (_, at) => `node${at}`);
   for (const name of names) join(name);

@@ -197,7 +197,7 @@ export class LostNodes {
   }
 
   /**
-   * Lists members that are shutting down as replaced, because a leader that starts after their exit would take them for
+   * Lists members that are shutting down as replaced, because a leader that starts after their exit would mistake them for
    * failed. They come first, so that a full list drops them instead of a lost node.
    */
   #addLeaving(names: readonly string[]): void {

@@ -38,7 +38,7 @@ test('the commands of a transaction or script do not each keep a copy of the val
   assert.equal((await transaction.exec())!.filter(([error]) => error).length, 0);
   const script = "local n = 0; for at = 0, 24999 do n = n + redis.call('GETBIT', KEYS[1], at) end; return n";
   assert.equal(await client.eval(script, 1, 'filter'), 25_000);
-  // One command still holds all of its values at once.
+  // One command still holds all of its values in memory.
   const union = client.multi().call('BITOP', 'OR', 'union', ...Array(25_000).fill('filter'));
   assert.match(String(await union.exec().catch((thrown) => thrown)), /more than \d+ bytes/);
   // A reply keeps its values.

@@ -3,7 +3,7 @@ import type { Episode } from './episodes.js';
 import { leaderOf, scaleTo } from './steps.js';
 
 /**
- * A leader with a slow disk uploads entries that its own log lacks. Then it loses power, alone or with the others. After its
+ * A leader with a slow disk uploads entries that are not in its own log. Then it loses power, alone or with the others. After its
  * restart, it must not take its disk for an old copy.
  */
 export const backupAheadOfDisk: Episode = async (site) => {

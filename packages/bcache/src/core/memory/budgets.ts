@@ -92,7 +92,7 @@ export class Budgets {
     const { spaces, untilMs } = this.#provisional;
     for (const space of spaces) if (space.isOpen || space.isFreed) this.#move(space, this.#shared);
     if (nowMs < untilMs) return;
-    // What nobody has opened may be the bulk data of an earlier release. It gets the free room, and evicts nothing else.
+    // An unopened namespace may hold bulk data from an earlier release. It may use free memory, but evicts nothing.
     for (const space of [...spaces].sort((a, b) => a.bytes - b.bytes))
       for (const slot of this.#transfer(space, this.#shared)) {
         const cause = this.#shared.excess;

@@ -79,7 +79,7 @@ export class EngineNode {
     return this.#lanes.get(key)!;
   }
 
-  /** Closes all connections, including those of blocked commands, once pending requests have had time to finish. */
+  /** Closes all connections, including blocked commands' connections, once pending requests have had time to finish. */
   retire(): void {
     if (this.isRetired) return;
     this.isRetired = true;
