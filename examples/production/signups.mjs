@@ -1,4 +1,4 @@
-// Queues a mail for each POST, and counts the mails that its worker has sent. docs/production.md has its redis.mjs.
+// Queues a mail for each POST, and counts the mails that its worker has sent.
 import { createServer } from 'node:http';
 import { Queue, Worker } from 'bullmq';
 import { Redis } from 'ioredis';

@@ -1,4 +1,4 @@
-// Runs the embedRedis example of the README and that of docs/production.md, with the code of these pages. Run by scripts/interop/interop-embedded.mjs.
+// Runs the embedRedis examples that the README and examples/README.md describe. Run by scripts/interop/interop-embedded.mjs.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -8,8 +8,6 @@ import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { freePort } from './free-port.mjs';
-
-const samplesOf = (page) => [...readFileSync(page, 'utf8').matchAll(/^```js\n(.*?)^```/gms)].map(([, code]) => code);
 
 /** The folder of a reader. Its processes end with the test. */
 class Reader {
@@ -66,12 +64,9 @@ class Reader {
   }
 }
 
-test('the application in the README runs its job', async (t) => {
+test('the BullMQ example runs its job', async (t) => {
   const reader = new Reader(t);
-  reader.save(
-    'app.mjs',
-    samplesOf('README.md').find((code) => code.includes('embedRedis')),
-  );
+  reader.save('app.mjs', readFileSync('mail.mjs'));
   reader.start();
   await reader.until('it greets', async () => reader.output.includes('Hello Ada\n'));
 });
@@ -81,7 +76,7 @@ test('the tutorial keeps its data from a laptop to a backup and to three instanc
   const stop = async (instance) => assert.deepEqual(await instance.end('SIGINT'), [0, null], reader.output);
   const start = async (env) => reader.start({ PORT: await freePort(), ...env });
   reader.save('app.mjs', readFileSync('signups.mjs'));
-  reader.save('redis.mjs', samplesOf('production.md')[0]);
+  reader.save('redis.mjs', readFileSync('signups-redis.mjs'));
 
   let single = await start();
   await reader.signsUp(single, 'ada');
