@@ -502,17 +502,17 @@ test('tokens can be given to a running cluster node by node, and then each node 
   }
 });
 
-test('version 0.7.0 is refused with the way to upgrade it', {
+test('version 0.9.0 is refused with the way to upgrade it', {
   skip: onlyInFullRun || whyNotReleased(),
 }, async () => {
   const cluster = await Cluster.start(1);
   const [first] = cluster.nodes as [Node];
   const old = await Node.create('old');
   try {
-    old.bin = (await builtRelease(released.at(-9))).server;
+    old.bin = (await builtRelease(released.at(-11))).server;
     old.start('--join', first.serfAddress);
     await eventually('it is refused', () =>
-      /old runs a version before 0\.9\.0; upgrade every node to 0\.9\.0 first/.test(first.output),
+      /old runs a version before 0\.10\.0; upgrade every node to 0\.10\.0 first/.test(first.output),
     );
     assert.equal((await first.set('a', '1')).status, 200);
   } finally {

@@ -3,7 +3,6 @@ import { test } from 'node:test';
 import { timeoutScale } from '@dcache/base';
 import { HandClock } from '@dcache/testing';
 import { DownList } from '../members/down-list.js';
-import { healthLevel } from '../peers/forwarder.js';
 import { ClusterHealth, type ClusterHealthOptions } from './cluster-health.js';
 import { encodeReport } from './health-report.js';
 
@@ -37,7 +36,7 @@ function member(id: 1 | 2) {
   const log = { id, isLeader: id === 1, leader: () => 1, status: () => status, node: {} };
   const health = new ClusterHealth({
     log: log as unknown as ClusterHealthOptions['log'],
-    links: { sendFrame: () => 'sent', ensureConnected: () => true, featureOf: () => healthLevel },
+    links: { sendFrame: () => 'sent', ensureConnected: () => true },
     gossip: () => [],
     hasDisks: true,
     nameOf: String,

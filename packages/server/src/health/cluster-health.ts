@@ -4,7 +4,7 @@ import type { RaftReplicatedLog } from '../log/replicated-log.js';
 import type { VolumeGate } from '../log/volume-gate.js';
 import { announcementOf, type PoolMember } from '../members/announcement.js';
 import type { LostNodes } from '../members/lost-nodes.js';
-import { ForwardFrame, healthLevel } from '../peers/forwarder.js';
+import { ForwardFrame } from '../peers/forwarder.js';
 import type { Peers } from '../peers/peers.js';
 import { assessCluster, type MemberFacts } from './assessment.js';
 import { type Assessment, type BackupHealth, decodeReport, encodeReport, type HealthReport } from './health-report.js';
@@ -31,7 +31,7 @@ const unknownAssessment: Assessment = {
 
 export interface ClusterHealthOptions {
   readonly log: RaftReplicatedLog;
-  readonly links: Pick<Peers, 'sendFrame' | 'ensureConnected' | 'featureOf'>;
+  readonly links: Pick<Peers, 'sendFrame' | 'ensureConnected'>;
   readonly gossip: () => readonly PoolMember[];
   readonly nameOf: (id: number) => string | undefined;
   /** Returns undefined if there is no backup. `rejection` is set while the backup is blocking writes. */
@@ -94,7 +94,7 @@ export class ClusterHealth {
    */
   get assessment(): Assessment {
     const { log } = this.#options;
-    if (log.isLeader || this.#predatesReports(log.leader())) return this.#assess(log.status());
+    if (log.isLeader) return this.#assess(log.status());
     return this.#reportOf(log.leader())?.assessment ?? unknownAssessment;
   }
 
@@ -177,7 +177,7 @@ export class ClusterHealth {
     // The leader reports to all members, another voter to all voters, and a learner only to the leader.
     const followerPartners = voters.includes(log.id) ? voters : [log.leader()];
     const partners = log.isLeader ? membersOf(status) : followerPartners;
-    const receivers = partners.filter((id) => id !== log.id && shouldSendTo(id) && !this.#predatesReports(id));
+    const receivers = partners.filter((id) => id !== log.id && shouldSendTo(id));
     if (receivers.length === 0) return;
     const bytes = encodeReport({
       heard: partners.filter((id) => this.#receivedReports.has(id)),
@@ -193,49 +193,39 @@ export class ClusterHealth {
       if (lastSent && equalBytes(lastSent, bytes)) continue;
       this.#sentReports.set(id, bytes);
       const member = liveMembers.get(id);
-      // Connect first to learn the peer's version, because older versions close the connection on an unknown frame.
       if (this.#receivedReports.has(id) || (member && links.ensureConnected(id, member.name)))
         links.sendFrame(id, ForwardFrame.health, bytes);
     }
   }
 
-  /**
-   * Assesses the cluster. This may dial members that are not connected, and clears a commit lag that has ended. A 0.9.0
-   * member sends no reports, so it is assumed to be as healthy as this node. If such a member leads, its followers do
-   * the assessment themselves.
-   */
+  /** Assesses the cluster on the leader. This may dial members that are not connected, and clears a commit lag that has ended. */
   #assess(status: RaftStatus): Assessment {
-    const { log, links, nameOf } = this.#options;
+    const { log, nameOf } = this.#options;
     const { health = noBackup, rejection } = this.#options.backup() ?? {};
     const liveMembers = this.#liveMembers();
     const volume = this.#options.volume();
-    const isVolumeFull = log.isLeader && volume.isFull;
+    const isVolumeFull = volume.isFull;
     const { voters } = status.confState;
     const factsOf = (id: number): MemberFacts => {
       const isSelf = id === log.id;
       const member = liveMembers.get(id);
       const report = this.#reportOf(id);
       const progress = status.progress.find((entry) => entry.id === id);
-      const isHealthAssumed = !isSelf && !report && (this.#predatesReports(id) || !log.isLeader);
-      const hasConnection = (): boolean =>
-        !log.isLeader || (member !== undefined && links.ensureConnected(id, member.name));
       const heard = isSelf ? [...this.#receivedReports.keys()] : report?.heard;
       const { disk, diskMib = Number.POSITIVE_INFINITY } = member ? announcementOf(member) : {};
-      const peerBackup = isHealthAssumed ? { ...health, problem: undefined } : (report?.backup ?? noBackup);
       // When the cluster's volume limit is reached, blame the members whose capacity does not exceed that limit.
       const isVolumeBottleneck = isVolumeFull && (voters.length === 1 ? isSelf : diskMib * mib <= volume.maxBytes);
       return {
         id,
         name: nameOf(id) ?? String(id),
         isAlive: isSelf || member !== undefined,
-        isConnected: isSelf || (isHealthAssumed ? hasConnection() : report !== undefined),
+        isConnected: isSelf || report !== undefined,
         hasRoom: !isVolumeBottleneck && (isSelf ? !status.isDiskFull : progress?.hasRoom !== false),
         isStuck: report?.isStuck ?? false,
         isLogStalled: this.#stalls.isStalled(id, progress?.matchIndex),
-        hasReportFrom: (other) =>
-          !log.isLeader || this.#predatesReports(other) || (heard?.includes(other) ?? isHealthAssumed),
+        hasReportFrom: (other) => heard?.includes(other) ?? false,
         isInMemory: member !== undefined && disk === undefined,
-        backup: isSelf ? health : peerBackup,
+        backup: isSelf ? health : (report?.backup ?? noBackup),
       };
     };
     this.#commits.clearIfCaughtUp(status.commitIndex);
@@ -247,7 +237,7 @@ export class ClusterHealth {
       isCommitStalled: this.#commits.isLagging && !isLogFull,
       isOutOfSpace: isLogFull || isVolumeFull,
       hasDisks: this.#options.hasDisks,
-      hasQuorum: !log.isLeader || this.#checkQuorum(status),
+      hasQuorum: this.#checkQuorum(status),
       isMemoryFull: this.#memory.checkFull(this.#options.memory()),
       rejection,
     });
@@ -268,11 +258,6 @@ export class ClusterHealth {
 
   #reportOf(id: number): HealthReport | undefined {
     return this.#receivedReports.get(id)?.report;
-  }
-
-  /** Whether a member is known to run a version that does not send health reports. */
-  #predatesReports(id: number): boolean {
-    return (this.#options.links.featureOf(id) ?? healthLevel) < healthLevel;
   }
 
   /** The live members of the gossip pool, by Raft ID. */

@@ -1,8 +1,8 @@
 import { type Command, DcacheError, latestLevel, levelOf } from '@dcache/protocol/commands';
 import type { ConfState } from '@dcache/raft';
 
-/** The feature level of version 0.9.0, the oldest version that supports a rolling upgrade. Older nodes are rejected. */
-export const oldestLevel = 12;
+/** The feature level of version 0.10.0, the oldest version that supports a rolling upgrade. Older nodes are rejected. */
+export const oldestLevel = 13;
 
 /** Reports the feature levels that the cluster's members support. */
 export interface MemberFeatures {

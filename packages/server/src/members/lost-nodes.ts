@@ -20,17 +20,8 @@ export interface GossipNode {
  */
 export function nodesOf(cluster: string | undefined, pool: readonly PoolMember[]): GossipNode[] {
   return pool.flatMap((member) => {
-    const {
-      raftId,
-      lostNodes,
-      isTerminating,
-      declinesVote,
-      usesDiscovery,
-      cluster: memberCluster = '',
-    } = announcementOf(member);
-    // On SIGTERM, version 0.9.0 announces only `declinesVote`. A node that uses discovery declines its vote for no
-    // other reason.
-    const status = isTerminating || (declinesVote && usesDiscovery) ? 'left' : member.status;
+    const { raftId, lostNodes, isTerminating, cluster: memberCluster = '' } = announcementOf(member);
+    const status = isTerminating ? 'left' : member.status;
     return raftId && memberCluster === cluster ? { name: member.name, status, raftId, lostNodes } : [];
   });
 }

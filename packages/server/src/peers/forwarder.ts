@@ -52,9 +52,6 @@ export const ForwardFrame = {
   backupLookup: 84,
 } as const;
 
-/** The feature level of version 0.10.0, which introduced the `health` and `backupLookup` frames. */
-export const healthLevel = 13;
-
 /** The methods of the peer connections that the forwarder needs. */
 export interface FrameSender {
   /** `busy` means that the send queue is full, and `no-link` that there is no connection. */

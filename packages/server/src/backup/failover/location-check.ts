@@ -2,7 +2,6 @@ import { settingName } from '@dcache/base';
 import type { IdFile } from '../../log/id-file.js';
 import { announcementOf } from '../../members/announcement.js';
 import { logRepeatIntervalMs } from '../../members/cluster-watch.js';
-import { healthLevel } from '../../peers/forwarder.js';
 import type { BackupContext } from '../backup-context.js';
 import { type LookupResult, ObjectLookup } from './object-lookup.js';
 
@@ -17,8 +16,6 @@ const compareIntervalMs = 120_000;
 /** A check that takes longer than this many milliseconds is treated as failed. */
 const checkTimeoutMs = 8_000;
 const minTaskIntervalMs = 1_000;
-/** The peer protocol's feature level from which members reply to object lookups. */
-const lookupFeatureLevel = healthLevel;
 
 type Context = Pick<BackupContext, 'group' | 'localNode' | 'chain' | 'node' | 'tasks' | 'timing' | 'clock' | 'logger'>;
 
@@ -80,12 +77,10 @@ export class LocationCheck {
     return this.#mismatched.size === 0;
   }
 
-  /** Whether all other voters are confirmed to share this location. Version 0.9.0 is exempt, as it has no lookup. */
+  /** Whether all other voters are confirmed to share this location. */
   get isConfirmed(): boolean {
-    const { log, links } = this.#context.group;
-    const isConfirmedOrExempt = (id: number): boolean =>
-      id === log.id || this.#confirmed.has(id) || (links.featureOf(id) ?? lookupFeatureLevel) < lookupFeatureLevel;
-    return this.isShared && log.status().confState.voters.every(isConfirmedOrExempt);
+    const { log } = this.#context.group;
+    return this.isShared && log.status().confState.voters.every((id) => id === log.id || this.#confirmed.has(id));
   }
 
   /**
@@ -150,10 +145,7 @@ export class LocationCheck {
       if (declinesVote && learners.includes(id)) this.#mismatched.delete(id);
       else if (!hasBackup) {
         if (isVoter || learners.includes(id)) this.#mismatched.add(id);
-      } else if (needsCheck) {
-        if (!group.links.ensureConnected(id, member.name)) continue;
-        if (group.links.featureOf(id)! >= lookupFeatureLevel) peers.push(id);
-      }
+      } else if (needsCheck && group.links.ensureConnected(id, member.name)) peers.push(id);
     }
     // Without a leader, a node does not know the current members.
     if (group.hasLeader && group.isMember) this.#forgetAllExcept(memberIds);
