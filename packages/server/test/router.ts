@@ -140,6 +140,7 @@ export function make(more: Partial<RouterOptions> = {}): World {
     },
     clock,
     5_000,
+    String,
   );
   const router = new Router({
     log,

@@ -68,7 +68,7 @@ export function createRequestParts(
     },
     messages,
   );
-  const forwarder = new Forwarder(links, clock, requestTimeoutMs);
+  const forwarder = new Forwarder(links, clock, requestTimeoutMs, nameOf);
   const gate = new FeatureGate({
     appliedLevel: () => stateMachine.level,
     confState: () => log.status().confState,

@@ -38,6 +38,10 @@ test('if a leadership transfer is refused because of a full disk, the error name
   });
 });
 
+test("the error of a follower omits Raft's message, which contains the ID of the leader", async () => {
+  await assert.rejects(refusing('not-leader').append(new Uint8Array()), { message: /^this node is not the leader/ });
+});
+
 test('a write that is certainly not in the log can be sent again, otherwise its outcome is unknown', async () => {
   for (const code of ['not-leader', 'no-leader', 'handing-over', 'lost'] as const)
     await assert.rejects(refusing(code).append(new Uint8Array()), NotAppendedError);

@@ -290,6 +290,8 @@ function noop(): void {}
 
 function rethrowTranslated(error: unknown): never {
   if (!(error instanceof RaftError)) throw error;
+  // Raft's message refers to the leader by its ID, which means nothing to a client.
+  if (error.code === 'not-leader') throw new NotAppendedError('this node is not the leader', { cause: error });
   if (notAppendedCodes.has(error.code)) throw new NotAppendedError(error.message, { cause: error });
   throw new DcacheError(errorCodeByRaftCode[error.code] ?? 'internal', error.message, { cause: error });
 }

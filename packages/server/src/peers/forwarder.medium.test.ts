@@ -43,7 +43,7 @@ class FakeLink {
 function make() {
   const link = new FakeLink();
   const clock = new HandClock();
-  return { link, clock, forwarder: new Forwarder(link, clock, 5_000) };
+  return { link, clock, forwarder: new Forwarder(link, clock, 5_000, (id) => (id === 2 ? 'node2' : undefined)) };
 }
 
 const send = (forwarder: Forwarder, to: number, command: Command): Promise<Reply> =>
@@ -149,6 +149,25 @@ test('an outcome is unknown when the connection breaks, the leader does not answ
   // The late response of the old leader has no effect.
   forwarder.receive(2, encodeForwardResponse({ batch: link.sent.at(-1)!.request.batch, outcomes: [ok(1)] }));
   assert.equal(clock.pendingTimers, 0);
+});
+
+test('an error refers to the leader by its name, and never by its Raft ID', async () => {
+  const { link, clock, forwarder } = make();
+  const causes = [(id: number) => forwarder.linkDown(id), () => forwarder.setLeader(9), () => clock.pass(5_000)];
+  for (const [id, expected] of [
+    [2, /the leader \(node2\)/],
+    [4_503_599_627_370_497, /^(?!.*\d{16}).*the leader/],
+  ] as const) {
+    link.state = 'no-link';
+    await assert.rejects(send(forwarder, id, set('a')), { message: expected });
+    link.state = 'sent';
+    for (const cause of causes) {
+      const failure = assert.rejects(send(forwarder, id, set('a')), { message: expected });
+      await turn();
+      cause(id);
+      await failure;
+    }
+  }
 });
 
 test('the leader gets more time for a write of very many items', async () => {

@@ -86,11 +86,13 @@ export class Forwarder {
   readonly #sender: FrameSender;
   readonly #clock: Clock;
   readonly #timeoutMs: number;
+  readonly #nameOf: (id: number) => string | undefined;
   readonly #sentBatches = new Map<number, Batch>();
   #queuedByLeader = new Map<number, WaitingWrite[]>();
   #nextBatchId = 1;
 
-  constructor(sender: FrameSender, clock: Clock, timeoutMs: number) {
+  constructor(sender: FrameSender, clock: Clock, timeoutMs: number, nameOf: (id: number) => string | undefined) {
+    this.#nameOf = nameOf;
     this.#sender = sender;
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
@@ -126,13 +128,14 @@ export class Forwarder {
   /** Called when the connection to `id` has closed. Writes that were sent over it may have been accepted. */
   linkDown(id: number): void {
     for (const [batchId, batch] of this.#sentBatches)
-      if (batch.to === id) this.#failBatch(batchId, batch, `lost the connection to the leader (${id})`);
+      if (batch.to === id) this.#failBatch(batchId, batch, `lost the connection to ${this.#describeLeader(id)}`);
   }
 
   /** Fails the batches sent to previous leaders, which may never respond, so that they can be retried on `leader`. */
   setLeader(leader: number): void {
     for (const [batchId, batch] of this.#sentBatches)
-      if (batch.to !== leader) this.#failBatch(batchId, batch, `the leader changed before node ${batch.to} responded`);
+      if (batch.to !== leader)
+        this.#failBatch(batchId, batch, `${this.#describeLeader(batch.to)} was replaced before it responded`);
   }
 
   #flush(): void {
@@ -156,7 +159,7 @@ export class Forwarder {
       const error =
         sendResult === 'busy'
           ? new DcacheError('busy', 'the send buffer for the leader is full; try again in a moment')
-          : new NotAppendedError(`there is no connection to the leader (${to}) yet`);
+          : new NotAppendedError(`there is no connection to ${this.#describeLeader(to)} yet`);
       for (const write of writes) write.reject(error);
       return;
     }
@@ -168,10 +171,16 @@ export class Forwarder {
       to,
       waiting: writes,
       cancelTimer: this.#clock.after(timeoutMs, () =>
-        this.#failBatch(batchId, batch, `the leader (${to}) did not respond within ${timeoutMs} ms`),
+        this.#failBatch(batchId, batch, `${this.#describeLeader(to)} did not respond within ${timeoutMs} ms`),
       ),
     };
     this.#sentBatches.set(batchId, batch);
+  }
+
+  /** Refers to a leader in an error message. Clients see these messages, and a Raft ID means nothing to them. */
+  #describeLeader(id: number): string {
+    const name = this.#nameOf(id);
+    return name === undefined ? 'the leader' : `the leader (${name})`;
   }
 
   #failBatch(batchId: number, batch: Batch, reason: string): void {
