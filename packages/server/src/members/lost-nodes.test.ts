@@ -227,6 +227,22 @@ test('a leader adopts what a follower of an earlier version announces, but only 
   assert.deepEqual(lost.list(), []);
 });
 
+test('during an upgrade, a member that a new leader has never seen is lost only if an earlier version announces it', () => {
+  const { gossip, lost, join, drop } = cluster();
+  join('d');
+  lost.receive(2, undefined, false);
+  for (const name of 'cd') gossip.delete(name);
+  lost.poll();
+  for (const name of 'cd') drop(name);
+  assert.deepEqual(lost.list(), []);
+  gossip.set('b', { ...gossip.get('b')!, lostNodes: ['d'] });
+  lost.poll();
+  assert.deepEqual(lost.list(), ['d']);
+  lost.forget('d');
+  lost.poll();
+  assert.deepEqual(lost.list(), []);
+});
+
 test('the list survives a restart and a full disk, and a damaged or foreign file is ignored', async () => {
   const { lost, observer, remove } = cluster();
   const disk = { text: '', isFull: true };

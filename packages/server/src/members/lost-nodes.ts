@@ -70,6 +70,8 @@ export class LostNodes {
    * true once this node, as the leader, has copied the lost nodes from that member's gossip tag.
    */
   readonly #olderMembers = new Map<number, boolean>();
+  /** Members that this leader has never seen in gossip during an upgrade. See `#takeUnseen`. */
+  readonly #unseenNames = new Set<string>();
 
   constructor(options: LostNodesOptions) {
     this.#options = options;
@@ -112,8 +114,9 @@ export class LostNodes {
     for (const name of this.#removedAlive)
       if (statuses.get(name) !== 'alive' || members.includes(name)) this.#removedAlive.delete(name);
     if (isLeading()) {
-      const failedMembers = members.filter((name) => isDown(statuses.get(name)));
-      this.#add([...failedMembers, ...failedAfterRemoval, ...this.#takeOlderTags(gossip)]);
+      const failedMembers = members.filter((name) => statuses.get(name) === 'failed');
+      const unseen = this.#takeUnseen(members, gossip);
+      this.#add([...failedMembers, ...unseen, ...failedAfterRemoval, ...this.#takeOlderTags(gossip)]);
       this.#addLeaving(members.filter((name) => statuses.get(name) === 'left'));
       this.#prune(members, gossip);
     } else if (this.#olderMembers.has(leader())) {
@@ -163,6 +166,23 @@ export class LostNodes {
     this.#members = members;
     for (const table of [this.#disconnectedAtMs, this.#olderMembers])
       for (const id of table.keys()) if (!gossip.some(({ raftId }) => raftId === id)) table.delete(id);
+  }
+
+  /**
+   * Returns the members that count as failed although they exited before this node started. A leader of version 0.11.0
+   * does not list a member that is shutting down, so during an upgrade, another member must announce that it is lost.
+   */
+  #takeUnseen(members: readonly string[], gossip: readonly GossipNode[]): string[] {
+    const statuses = statusesOf(gossip);
+    const unseen = members.filter((name) => !statuses.has(name));
+    if (this.#olderMembers.size === 0) {
+      this.#unseenNames.clear();
+      return unseen;
+    }
+    for (const name of unseen) this.#unseenNames.add(name);
+    for (const name of this.#unseenNames) if (statuses.has(name)) this.#unseenNames.delete(name);
+    const announced = gossip.flatMap(({ status, lostNodes = [] }) => (status === 'alive' ? lostNodes : []));
+    return announced.filter((name) => this.#unseenNames.delete(name));
   }
 
   /** Returns the lost nodes that older members announce. Reads each tag only once, because it may lag behind the list. */
