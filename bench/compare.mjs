@@ -13,7 +13,7 @@ import { bundleReleased, released } from '../test/dist/integration/support/relea
 import { ownLib } from './aging/stores.mjs';
 import { Bench } from './cluster.mjs';
 import { startWorker } from './compare/calls.mjs';
-import { generateScenarios, hasEvents } from './compare/scenarios.mjs';
+import { busScenarios, generateScenarios, hasEvents } from './compare/scenarios.mjs';
 import { tradeOffs } from './compare/trade-offs.mjs';
 import { formatPair, judge } from './compare/verdict.mjs';
 
@@ -36,7 +36,8 @@ process.on('exit', () => bench.end());
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(2));
 try {
   if (!/^\d{1,9}$/.test(options.seed)) throw new Error(`--seed must be an integer from 0 up, got ${options.seed}`);
-  const scenarios = generateScenarios(Number(options.seed)).filter(({ name }) => name.includes(options.only));
+  const all = [...generateScenarios(Number(options.seed)), ...busScenarios];
+  const scenarios = all.filter(({ name }) => name.includes(options.only));
   if (scenarios.length === 0) throw new Error(`no scenario matches --only ${options.only}; --list prints their names`);
   if (options.list) for (const { name } of scenarios) console.log(name);
   else await compare(scenarios);
@@ -73,7 +74,8 @@ async function libOf(version) {
 /** Runs both versions concurrently, so that other load on the machine affects them equally. */
 async function runPair(scenario, libs) {
   const asRoot = process.getuid() === 0 ? [] : ['--map-root-user'];
-  const sides = libs.map(() => startWorker('run.mjs', ['unshare', ...asRoot, '--net', '--mount']));
+  const runner = scenario.api === 'redis-bus' ? 'bus-run.mjs' : 'run.mjs';
+  const sides = libs.map(() => startWorker(runner, ['unshare', ...asRoot, '--net', '--mount']));
   await Promise.all(sides.map((side, at) => side.call('prepare', scenario, libs[at])));
   const pair = await Promise.all(sides.map((side) => side.call('measure')));
   await Promise.all(sides.map((side) => side.close()));

@@ -50,6 +50,17 @@ export const requiredCombinations = [
   { api: 'redis', keys: 'crawled', values: 'small', nodes: 1, condition: 'healthy' },
 ];
 
+/**
+ * The scenarios of bcache's Redis bus, which are the same for each seed. In a `burst`, one instance writes `bytes`. In a
+ * `bulk` write, every instance does. A `steady` load has 200 values of 10 KB a second.
+ */
+export const busScenarios = [
+  { load: 'burst', instances: 4, bytes: 10e6, rounds: 3 },
+  { load: 'burst', instances: 20, bytes: 1e6, rounds: 3 },
+  { load: 'bulk', instances: 32, bytes: 250e3, rounds: 1 },
+  { load: 'steady', instances: 20, bytes: 0, rounds: 2 },
+].map((scenario) => ({ ...scenario, api: 'redis-bus', name: `bcache/redis-bus/${scenario.load}/${scenario.instances}` }));
+
 /** Whether the nodes run inside the application's processes. */
 export const isInProcess = ({ api }) => api === 'embedded' || api === 'bcache';
 /** Whether the nodes run with `--engine`, in front of one Redis server or a cluster. */

@@ -10,7 +10,7 @@ const exceeds = (factor, margin) => (before, after) => after > factor * before +
 
 /**
  * `isWorse` gets both values and the base's whole result. `needsEqualWork` marks the measures that look better when
- * calls fail, because a failed call does no work.
+ * calls fail, because a failed call does no work. A scenario reports only the measures that apply to it.
  */
 const measures = {
   failed: { unit: '', isWorse: (before, after, { calls }) => after > 1.2 * before + calls / 200 },
@@ -22,6 +22,10 @@ const measures = {
   events: { unit: '', isWorse: (before, after) => after < 0.95 * before - 5 },
   unready: { unit: ' ms', isWorse: exceeds(1.2, 750) },
   p99: { unit: ' ms', isWorse: exceeds(2, 20) },
+  change: { unit: ' ms', isWorse: exceeds(1.5, 50) },
+  fill: { unit: ' ms', isWorse: exceeds(1.5, 50) },
+  commands: { unit: '', isWorse: exceeds(2, 500) },
+  redisMemory: { unit: ' MiB', isWorse: exceeds(1.15, 2) },
   nodeCpu: { unit: ' ms', isWorse: exceeds(1.15, 50), needsEqualWork: true },
   appCpu: { unit: ' ms', isWorse: exceeds(1.15, 50), needsEqualWork: true },
   nodeMemory: { unit: ' MiB', isWorse: exceeds(1.15, 15), needsEqualWork: true },
@@ -42,6 +46,7 @@ export async function judge(runPair, tradeOffs) {
     const hasBaseDoneLess = base.failed - candidate.failed > base.calls / 20;
     suspects = suspects.filter((name) => {
       const { isWorse, needsEqualWork } = measures[name];
+      if (!(name in base)) return false;
       if ((needsEqualWork && hasBaseDoneLess) || !isWorse(base[name], candidate[name], base)) return false;
       const isAlwaysWorse = pairs.every(([one]) => pairs.every(([, other]) => isWorse(one[name], other[name], one)));
       if (!isAlwaysWorse && !name.endsWith('Cpu')) return false;
@@ -55,7 +60,7 @@ export async function judge(runPair, tradeOffs) {
 }
 
 export function formatPair(pair) {
-  const figures = Object.keys(measures).map((name) => format(name, pair));
+  const figures = Object.keys(measures).flatMap((name) => (name in pair[0] ? [format(name, pair)] : []));
   const { calls, firstError } = pair[1];
   return `${calls} calls, ${figures.join(', ')}${firstError ? `\n    the candidate's first error: ${firstError}` : ''}`;
 }
