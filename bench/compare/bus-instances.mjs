@@ -41,7 +41,8 @@ serveCalls({
   /** Fills several keys, so that the writer coordinates some of them. Returns the duration of the slowest fill. */
   async fill(round) {
     const startMs = nowMs();
-    const keysOf = (at) => Array.from({ length: fillsPerInstance }, (_, i) => `fill:${round}:${process.pid}:${at}:${i}`);
+    const keysOf = (at) =>
+      Array.from({ length: fillsPerInstance }, (_, i) => `fill:${round}:${process.pid}:${at}:${i}`);
     await Promise.all(caches.flatMap((cache, at) => keysOf(at).map((key) => cache.getOrSet(key, () => key))));
     return nowMs() - startMs;
   },

@@ -59,7 +59,11 @@ export const busScenarios = [
   { load: 'burst', instances: 20, bytes: 1e6, rounds: 3 },
   { load: 'bulk', instances: 32, bytes: 250e3, rounds: 1 },
   { load: 'steady', instances: 20, bytes: 0, rounds: 2 },
-].map((scenario) => ({ ...scenario, api: 'redis-bus', name: `bcache/redis-bus/${scenario.load}/${scenario.instances}` }));
+].map((scenario) => ({
+  ...scenario,
+  api: 'redis-bus',
+  name: `bcache/redis-bus/${scenario.load}/${scenario.instances}`,
+}));
 
 /** Whether the nodes run inside the application's processes. */
 export const isInProcess = ({ api }) => api === 'embedded' || api === 'bcache';

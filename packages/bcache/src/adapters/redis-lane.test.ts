@@ -28,7 +28,7 @@ test('a lane pauses without acknowledgments, and recovers from lost frames witho
   const frames: Frame[] = [];
   const lane = new Lane(0, (frame) => frames.push(frame));
   const messages = Array.from({ length: 3 }, () => randomBytes(1 << 20));
-  for (const message of messages) assert.ok(lane.add(message, 'direct'));
+  for (const message of messages) lane.add(lane.reserve(message, 'direct')!);
   lane.drain(pace);
   const parts = frames.splice(0).filter((frame) => 'bytes' in frame);
   assert.equal(parts.length, 8);
@@ -55,7 +55,7 @@ test('a part that extends beyond its message is invalid', () => {
 
 test('a lane ignores the acknowledgment of data that it has not sent', () => {
   const lane = new Lane(0, () => {});
-  lane.add(new Uint8Array(3 << 20), 'direct');
+  lane.add(lane.reserve(new Uint8Array(3 << 20), 'direct')!);
   lane.drain(pace);
   lane.acknowledge(1 << 30);
   lane.drain(pace);
@@ -65,12 +65,12 @@ test('a lane ignores the acknowledgment of data that it has not sent', () => {
 test('a full lane accepts only eight more large messages', () => {
   const lane = new Lane(0, () => {});
   const message = new Uint8Array(3 << 20);
-  const accepted = Array.from({ length: 20 }, () => lane.add(message, 'direct')).filter(Boolean);
+  const accepted = Array.from({ length: 20 }, () => lane.reserve(message, 'direct')).filter(Boolean);
   assert.equal(accepted.length, 1 + 8);
 });
 
 test('a lane that is full of broadcasts still accepts messages for its peer', () => {
   const lane = new Lane(0, () => {});
-  const accepted = (['broadcast', 'broadcast', 'direct'] as const).map((kind) => lane.add(new Uint8Array(1), kind));
-  assert.deepEqual(accepted, [true, false, true]);
+  const accepted = (['broadcast', 'broadcast', 'direct'] as const).map((kind) => lane.reserve(new Uint8Array(1), kind));
+  assert.deepEqual(accepted.map(Boolean), [true, false, true]);
 });

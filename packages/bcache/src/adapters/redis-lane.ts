@@ -5,7 +5,7 @@ const largeBytes = 256 * 1024;
 /** The approximate size of the headers that the bus and Redis add to a message. */
 export const envelopeBytes = 96;
 /** Approximate memory overhead per queued message. */
-const overheadBytes = 256;
+export const overheadBytes = 256;
 /**
  * Number of large messages that are exempt from the queue limit. A state transfer sends eight chunks ahead, each with
  * at least one value, and starts over if one is lost.
@@ -24,6 +24,13 @@ export interface Pace {
 /** Each kind has its own limit, so that a burst of broadcasts cannot displace the messages that repair its losses. */
 type QueueKind = 'broadcast' | 'direct' | 'exempt';
 
+/** A message that counts against the limits of a lane. */
+export interface Reserved {
+  readonly bytes: Uint8Array;
+  readonly kind: QueueKind;
+  readonly cost: number;
+}
+
 /**
  * The send queue for one peer. Pub/sub has no flow control, so the lane splits messages into parts, and pauses until the
  * receiver has acknowledged the earlier parts.
@@ -31,7 +38,9 @@ type QueueKind = 'broadcast' | 'direct' | 'exempt';
 export class Lane {
   readonly #limits: Readonly<Record<QueueKind, number>>;
   readonly #publish: (frame: Frame) => void;
-  readonly #queue: { readonly bytes: Uint8Array; readonly kind: QueueKind; readonly cost: number }[] = [];
+  readonly #queue: Reserved[] = [];
+  /** How many messages at the front of the queue an urgent message must not overtake, because they are urgent too. */
+  #urgentCount = 0;
   /** The queued bytes of each kind, or the number of messages for `exempt`. */
   readonly #used: Record<QueueKind, number> = { broadcast: 0, direct: 0, exempt: 0 };
   /** How many bytes of the first queued message have been sent. */
@@ -52,6 +61,10 @@ export class Lane {
     return this.#queue.length === 0;
   }
 
+  get hasBroadcasts(): boolean {
+    return this.#used.broadcast > 0;
+  }
+
   get unacknowledgedBytes(): number {
     return this.#sentPosition - this.#acknowledgedPosition;
   }
@@ -61,15 +74,26 @@ export class Lane {
     return this.#unansweredTicks > 1;
   }
 
-  /** Queues a message for `drain`. Returns false if the queue is full. */
-  add(bytes: Uint8Array, audience: 'broadcast' | 'direct'): boolean {
+  /** Makes room for a message, which the caller must then add. Returns undefined if the queue is full. */
+  reserve(bytes: Uint8Array, audience: 'broadcast' | 'direct'): Reserved | undefined {
     const hasRoom = (kind: QueueKind): boolean => this.#used[kind] <= this.#limits[kind];
     const kind = audience === 'direct' && bytes.length > largeBytes && hasRoom('exempt') ? 'exempt' : audience;
-    if (!hasRoom(kind)) return false;
+    if (!hasRoom(kind)) return undefined;
     const cost = kind === 'exempt' ? 1 : bytes.length + overheadBytes;
     this.#used[kind] += cost;
-    this.#queue.push({ bytes, kind, cost });
-    return true;
+    return { bytes, kind, cost };
+  }
+
+  /** Queues a message for `drain`. */
+  add(message: Reserved): void {
+    this.#queue.push(message);
+  }
+
+  /** Queues a message ahead of those that are neither urgent nor partly sent. */
+  addUrgent(message: Reserved): void {
+    const index = Math.max(this.#urgentCount, this.#offset > 0 ? 1 : 0);
+    this.#queue.splice(index, 0, message);
+    this.#urgentCount = index + 1;
   }
 
   acknowledge(position: number): void {
@@ -111,6 +135,7 @@ export class Lane {
       if (this.#sentPosition - this.#probedPosition >= probeBytes) this.#probe();
     }
     if (completedCount > 0) this.#queue.splice(0, completedCount);
+    this.#urgentCount = Math.max(0, this.#urgentCount - completedCount);
   }
 
   /** Asks the receiver to acknowledge everything sent so far. */

@@ -1,3 +1,4 @@
+import type { Clock } from '@dcache/base';
 import type { BusHandlers, BusMember, BusStats } from '../bus/bus.js';
 import { CacheError } from '../errors.js';
 import type { Frame, Part } from './redis-frame.js';
@@ -9,6 +10,7 @@ export interface SessionSetup {
   /** A random ID for this run of the node, which also names its own channel. */
   readonly instance: string;
   readonly maxQueueBytes: number;
+  readonly clock: Clock;
   readonly handlers: BusHandlers;
   readonly stats: Record<keyof BusStats, number>;
   /** Publishes to an instance, or to `everyone`. Resolves with the number of subscribers, and never rejects. */
@@ -38,7 +40,7 @@ export class Session {
 
   constructor(setup: SessionSetup) {
     this.#setup = setup;
-    this.#outbox = new Outbox(setup.maxQueueBytes, (to, frame) => void setup.publish(to, frame));
+    this.#outbox = new Outbox({ ...setup, onOverflow: () => setup.stats.overflows++ });
   }
 
   get peers(): BusMember[] {
@@ -50,11 +52,10 @@ export class Session {
   }
 
   /** Sends to one member, or to all members if `to` is undefined. */
-  send(to: string | undefined, bytes: Uint8Array): void {
-    const { stats } = this.#setup;
+  send(to: string | undefined, bytes: Uint8Array, isUrgent = false): void {
     const peer = to === undefined ? undefined : this.#byId.get(to);
-    if (to === undefined) stats.overflows += this.#outbox.broadcast(bytes);
-    else if (peer !== undefined && !this.#outbox.send(peer.instance, bytes)) stats.overflows++;
+    if (to === undefined) this.#outbox.broadcast(bytes);
+    else if (peer !== undefined) this.#outbox.send(peer.instance, bytes, isUrgent);
   }
 
   /** Reports how many subscribers received a message to `everyone`. */
@@ -75,8 +76,10 @@ export class Session {
 
   /** Handles a frame. `from` is the sender's instance, a random ID that changes on each start. */
   handleFrame(from: string, frame: Frame): void {
-    if (from === this.#setup.instance) return;
+    const isEcho = from === this.#setup.instance;
     const peer = this.#byInstance.get(from);
+    if (frame.kind === 'shared' && (isEcho || peer !== undefined)) this.#outbox.observe(from, frame);
+    if (isEcho) return;
     if (peer === undefined) {
       if ('member' in frame) this.#add(from, frame.member);
       return;
@@ -87,6 +90,11 @@ export class Session {
     else if (frame.kind === 'leave') this.#remove(peer, 'member-leave');
     else if (frame.kind === 'ack') this.#outbox.acknowledge(from, frame.position);
     else if (frame.kind === 'probe') void this.#setup.publish(from, { kind: 'ack', position: frame.position });
+  }
+
+  /** Drops the queued broadcasts, and stops their timer. */
+  close(): void {
+    this.#outbox.close();
   }
 
   dropPeers(): void {

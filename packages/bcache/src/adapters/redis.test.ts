@@ -237,6 +237,95 @@ test('several frozen instances delay a large write by at most two seconds', asyn
   assert.deepEqual(b.lengths, [4 * mebibyte]);
 });
 
+test('the buffers and the commands of a bulk write stay few with many instances', async () => {
+  const pool = new Pool();
+  const nodes: Node[] = [];
+  for (let i = 0; i < 48; i++) nodes.push(await pool.start(`n${i}`));
+  pool.server.published.length = 0;
+  for (const { bus } of nodes) bus.broadcast(new Uint8Array(50_000));
+  await setImmediate();
+  for (const { lengths } of nodes) assert.equal(lengths.length, 47);
+  assert.ok(pool.server.peakBytes < 6 * mebibyte, `${pool.server.peakBytes} bytes`);
+  assert.ok(pool.server.published.length < 3_000, `${pool.server.published.length} commands`);
+});
+
+test('only an urgent message overtakes a burst, also while a frozen instance forces a queue for each peer', async () => {
+  for (const isFrozen of [false, true]) {
+    const pool = new Pool();
+    const third = pool.client();
+    const [a, b] = [await pool.start('a'), await pool.start('b'), await pool.start('c', third, new HandClock())];
+    third.isFrozen = isFrozen;
+    if (isFrozen) await pool.pass(7);
+    for (let i = 0; i < 50; i++) a.bus.broadcast(new Uint8Array(100_000));
+    a.bus.send('b', new Uint8Array(1));
+    a.bus.send('b', new Uint8Array(2), true);
+    a.bus.send('b', new Uint8Array(3), true);
+    await setImmediate();
+    assert.deepEqual([b.lengths.filter((length) => length < 4), b.lengths.indexOf(1)], [[2, 3, 1], 52]);
+    assert.ok(b.lengths.indexOf(3) < 25);
+  }
+});
+
+test('a burst of one cache does not delay the fills of another, and a value still reaches those who wait', async () => {
+  const pool = new Pool();
+  const open = (peerId: string) => createCache({ peerId, bus: redisBus(pool.client()), clock: pool.clock });
+  const opening = Promise.all([open('a'), open('b'), open('c')]);
+  await setImmediate();
+  await pool.pass(3);
+  const caches = await opening;
+  const [a, b] = caches;
+  const keys = Array.from({ length: 20 }, (_, i) => `k${i}`);
+  let resolve!: (value: string) => void;
+  const source = new Promise<string>((settle) => {
+    resolve = settle;
+  });
+  let fillCount = 0;
+  const fill = (): Promise<string> => {
+    fillCount++;
+    return source;
+  };
+  const shared = keys.map((key) => a.getOrSet(key, fill));
+  await setImmediate();
+  shared.push(...keys.map((key) => b.getOrSet(key, fill)));
+  await setImmediate();
+  for (let i = 0; i < 120; i++) a.set(`row${i}`, 'x'.repeat(100_000));
+  resolve('value');
+  await Promise.all(keys.map((key) => b.getOrSet(`own ${key}`, () => 1)));
+  assert.equal(b.has('row118'), false);
+  await Promise.all(shared);
+  assert.equal(fillCount, keys.length);
+  await setImmediate();
+  await Promise.all(caches.map((cache) => cache.close({ timeout: 0 })));
+});
+
+test('senders that freeze while they have a turn delay the others by less than a second', async () => {
+  const pool = new Pool();
+  const frozen = pool.client();
+  const senders: Node[] = [];
+  for (const id of ['c', 'd', 'e']) senders.push(await pool.start(id, frozen, new HandClock()));
+  const [a, b] = [await pool.start('a'), await pool.start('b')];
+  for (const { bus } of senders) bus.broadcast(new Uint8Array(mebibyte));
+  frozen.isFrozen = true;
+  a.bus.broadcast(new Uint8Array(200_000));
+  await setImmediate();
+  assert.deepEqual(b.lengths, []);
+  pool.clock.pass(900);
+  await setImmediate();
+  assert.deepEqual(b.lengths, [200_000]);
+});
+
+test('a sender whose request for a turn is lost asks again', async (context) => {
+  const pool = new Pool();
+  const [a, b] = [await pool.start('a'), await pool.start('b')];
+  a.bus.broadcast(new Uint8Array(mebibyte / 2));
+  context.mock.method(FakeClient.prototype, 'publish', async () => 0, { times: 1 });
+  a.bus.broadcast(new Uint8Array(mebibyte));
+  await setImmediate();
+  assert.equal(b.lengths.length, 1);
+  await pool.pass(1);
+  assert.deepEqual(b.lengths, [mebibyte / 2, mebibyte]);
+});
+
 test('ordinary writes are published once, however many instances receive them', async () => {
   const pool = new Pool();
   const [a, b] = [await pool.start('a'), await pool.start('b'), await pool.start('c'), await pool.start('d')];

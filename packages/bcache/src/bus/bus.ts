@@ -16,8 +16,11 @@ export interface Bus {
   members(): readonly BusMember[];
   /** Sends to all other live members. Each member's queue is bounded, so a slow member loses messages. */
   broadcast(bytes: Uint8Array): void;
-  /** Sends to one member. Does nothing if it is not connected. */
-  send(to: string, bytes: Uint8Array): void;
+  /**
+   * Sends to one member. Does nothing if it is not connected. A message that `isUrgent` does not depend on earlier
+   * messages, and a caller is waiting for it, so a transport may send it ahead of its queue.
+   */
+  send(to: string, bytes: Uint8Array, isUrgent?: boolean): void;
   /**
    * Implement this if a starting node may not know about existing nodes. It should look for such new nodes immediately,
    * and report `searching` while it does. A closing cache calls it and waits until a member has received its data.

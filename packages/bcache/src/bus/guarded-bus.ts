@@ -35,7 +35,7 @@ export function guardBus(bus: Bus, onFault: (error: Error) => void): Bus {
       ),
     members: () => callSafely(() => bus.members(), report) ?? [],
     broadcast: (bytes) => callSafely(() => bus.broadcast(bytes), report),
-    send: (to, bytes) => callSafely(() => bus.send(to, bytes), report),
+    send: (to, bytes, isUrgent) => callSafely(() => bus.send(to, bytes, isUrgent), report),
     ...(bus.search && { search: () => callSafely(() => bus.search?.(), report) }),
     stats: () => callSafely(() => bus.stats(), report) ?? noStats,
     stop: async (timeoutMs) => {

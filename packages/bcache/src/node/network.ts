@@ -107,9 +107,9 @@ export class Network {
   }
 
   /** Sends to one member, or to all members if `to` is undefined. */
-  send(to: string | undefined, bytes: Uint8Array): void {
+  send(to: string | undefined, bytes: Uint8Array, isUrgent?: boolean): void {
     if (to === undefined) this.#bus?.broadcast(bytes);
-    else this.#bus?.send(to, bytes);
+    else this.#bus?.send(to, bytes, isUrgent);
   }
 
   /** Records that a member has replied with its positions. */

@@ -49,7 +49,7 @@ export class Parts {
       ping: (peer) => host.run(() => replicator.connected(peer)),
       onSilent: (peer) => network.reportSilent(peer),
     });
-    const send = (to: string, bytes: Uint8Array): void => network.send(to, bytes);
+    const send = (to: string, bytes: Uint8Array, isUrgent?: boolean): void => network.send(to, bytes, isUrgent);
     const expiredOf = (spaceName: string, key: string): RefreshTarget => this.#refreshTargetOf(spaceName, key);
     this.#leases = new FillLeases({
       node,

@@ -263,8 +263,10 @@ export class Coordinator {
   }
 
   #send(to: string, message: UpdateMessage): void {
+    // The messages of an update must not overtake its record, which the caller may read next.
+    const isUrgent = message.type === UpdateType.count || message.type === UpdateType.counted;
     if (to === this.#host.peerId) this.step(to, message);
-    else this.#host.network.send(to, encodeUpdate(message));
+    else this.#host.network.send(to, encodeUpdate(message), isUrgent);
   }
 
   /** Tells a node that it has the lock, and sends the current value unless the node already holds it. */
