@@ -28,6 +28,8 @@ export interface SeekOptions {
   readonly onFault?: (address: string, fault: string, reason?: JoinReason) => void;
   /** Called after each successful attempt: a member responded, is already known as alive, or is this member itself. */
   readonly onFound?: (address: string, who: 'other' | 'self') => void;
+  /** Called after each attempt that has not failed. For a host name, one responding endpoint is not enough. */
+  readonly onReached?: (address: string) => void;
 }
 
 export interface SeekerOptions extends SeekOptions {
@@ -93,7 +95,9 @@ export class Seeker {
   #onJoined: () => void = () => {};
 
   constructor(options: SeekerOptions) {
-    this.#options = { ...defaults, onFault: () => {}, onFound: () => {}, onAllTried: () => {}, ...options };
+    const ignore = (): void => {};
+    const listeners = { onFault: ignore, onFound: ignore, onReached: ignore, onAllTried: ignore };
+    this.#options = { ...defaults, ...listeners, ...options };
     this.#targets = [...new Set(options.addresses)].map((address) => ({
       address,
       endpoints: [],
@@ -176,6 +180,7 @@ export class Seeker {
         target.lostEndpoints.clear();
         this.#scheduleRepeat(target);
       }
+      this.#options.onReached(target.address);
       return undefined;
     }
     target.ledOnlyToSelf = false;

@@ -404,8 +404,8 @@ export class GossipBus implements Bus {
           this.#report('join', new CacheError('join-failed', joinFailureMessage(faults)));
         endSearch();
       },
+      onReached: (address) => this.#peerFaults.found(address),
       onFound: (address, found) => {
-        this.#peerFaults.found(address);
         if (found === 'self' && !selfAddresses.has(address))
           logger.info({ address }, 'peer address points to this node; still looking for other peers');
         if (found === 'self') selfAddresses.add(address);

@@ -4,12 +4,17 @@ import { PeerFaults } from './peer-faults.js';
 
 const unused = { text: 'connection refused', reason: 'not-listening' } as const;
 const workers = ['10.0.0.1:1', '10.0.0.1:2'];
+const endpoints: Record<string, string[]> = {
+  'localhost:3': ['[::1]:3'],
+  'dual-stack:3': ['10.0.0.1:3', '[fd00::1]:3'],
+  'all-machines:1': ['10.0.0.1:1', '10.0.0.2:1'],
+};
 
 function watch(peers: string[]): { faults: PeerFaults; pass: (seconds: number, members: string[]) => string[] } {
   const reports: string[] = [];
   const faults = new PeerFaults({
     peers,
-    endpointsOf: (peer) => (peer === 'localhost:3' ? ['[::1]:3'] : []),
+    endpointsOf: (peer) => endpoints[peer] ?? [],
     onIsolated: ({ message }) => reports.push(message),
     onReconnected: (message) => reports.push(message),
   });
@@ -62,4 +67,12 @@ test('short failures of a peer on this machine do not add up, and the end of a l
   };
   for (let i = 0; i < 3; i++) assert.deepEqual(restartPeer(6), []);
   assert.match(restartPeer(10).join('\n'), /^cannot reach .*\nreplication has resumed: found a node at 10.0.0.1:2$/);
+});
+
+test('a name is reported if it stands for this machine and unreachable ones, but not for two address families', () => {
+  const { faults, pass } = watch(Object.keys(endpoints));
+  faults.failed('dual-stack:3', unused);
+  assert.deepEqual(pass(60, workers), []);
+  faults.failed('all-machines:1', unused);
+  assert.match(pass(10, workers).join(), /^cannot reach any other machine.*Tried all-machines:1: connection refused\./);
 });

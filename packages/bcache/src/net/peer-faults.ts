@@ -20,7 +20,7 @@ export class PeerFaults {
   readonly #setup: PeerFaultsSetup;
   /** The latest failure of each address that has not responded since. */
   readonly byAddress: Map<string, PeerFault> = new Map();
-  /** The addresses whose latest attempt led to a node, which may be this node. */
+  /** The addresses whose latest attempt succeeded, although it may have led to this node. */
   readonly #responding = new Set<string>();
   #isolatedSeconds = 0;
 
@@ -63,8 +63,14 @@ export class PeerFaults {
   #remoteFaults(localHost: string | undefined): Map<string, PeerFault> {
     // No member is on another machine, so a host that responds is another name of this machine.
     const localHosts = new Set([localHost, '127.0.0.1', '::1', ...[...this.#responding].map(hostOf)]);
-    const isLocal = (address: string): boolean =>
-      [address, ...this.#setup.endpointsOf(address)].some((endpoint) => localHosts.has(hostOf(endpoint)));
+    const areLocal = (endpoints: readonly string[]): boolean =>
+      endpoints.length > 0 && endpoints.every((endpoint) => localHosts.has(hostOf(endpoint)));
+    // A name can stand for this machine and others, or for this machine's IPv4 and IPv6 addresses.
+    const isLocal = (address: string): boolean => {
+      const endpoints = this.#setup.endpointsOf(address);
+      const family = (isV6: boolean): string[] => endpoints.filter((endpoint) => endpoint.startsWith('[') === isV6);
+      return [[address], family(false), family(true)].some(areLocal);
+    };
     return new Map([...this.byAddress].filter(([address]) => !isLocal(address)));
   }
 }
