@@ -24,7 +24,10 @@ function keysOf(cache: Cache): (number | undefined)[] {
 }
 
 /** Starts a node that has received the data of a filled peer, and has not opened any namespace. */
-async function joined(context: TestContext, limits: CacheOptions): Promise<{ cache: Cache; clock: HandClock }> {
+async function joined(
+  context: TestContext,
+  limits: CacheOptions,
+): Promise<{ old: Cache; cache: Cache; clock: HandClock }> {
   const hub = new MemoryHub();
   const clock = new HandClock();
   const old = await createCache({ clock, bus: hub.bus('old') });
@@ -32,7 +35,7 @@ async function joined(context: TestContext, limits: CacheOptions): Promise<{ cac
   const cache = await createCache({ ...limits, clock, bus: hub.bus('new') });
   context.after(() => Promise.all([old, cache].map((node) => node.close({ timeout: 0 }))));
   await cache.ready();
-  return { cache, clock };
+  return { old, cache, clock };
 }
 
 test('a starting node evicts nothing that the limits of its namespaces keep', async (context) => {
@@ -45,6 +48,28 @@ test('a starting node evicts nothing that the limits of its namespaces keep', as
     clock.pass(20_000);
     assert.deepEqual([keysOf(cache), cache.stats().evictions], [[10, 30, 300], 0]);
   }
+});
+
+test('later writes to unopened namespaces add at most maxBytes, and displace nothing', async (context) => {
+  const { old, cache } = await joined(context, { maxBytes: 20_000 });
+  const errors: unknown[] = [];
+  cache.on('error', (error) => errors.push(error));
+  const flood = async (name: string): Promise<void> => {
+    const beforeBytes = cache.stats().bytes;
+    for (let i = 0; i < 200; i++) old.namespace(name).set(`f${i}`, 'x'.repeat(1_000));
+    old.set('k0', name);
+    await until('the writes have arrived', () => cache.get('k0') === name);
+    const addedBytes = cache.stats().bytes - beforeBytes;
+    assert.ok(addedBytes < 20_100, `${addedBytes} bytes`);
+  };
+  await flood('logs');
+  assert.deepEqual(keysOf(cache), [10, 30, 300]);
+  assert.ok(cache.namespace('logs', { maxKeys: 1_000 }).has('f10'));
+  assert.ok(cache.stats().evictions > 150);
+  // The room that an opened namespace leaves is not handed to the others.
+  cache.namespace('products', { maxKeys: 1_000 });
+  await flood('reports');
+  assert.deepEqual(errors, []);
 });
 
 test('the time to open a namespace begins when the node is ready, however long that takes', async (context) => {

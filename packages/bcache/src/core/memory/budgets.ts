@@ -2,7 +2,8 @@
 //
 // Example: a node with room for 1,000 keys starts, and receives 300 sessions and 3,000 products. Only then does the
 // application open `products` with a limit of 10,000. Until it has done so, the products count against a provisional
-// budget, so they evict nothing.
+// budget, so they evict nothing. What a peer or a file holds was within limits, but later writes can be of any size. So
+// once the initial data has arrived, the provisional budget may grow only by the cache's `maxBytes`.
 
 import type { EvictReason } from '../record/entry.js';
 import { Budget, type Limits } from './budget.js';
@@ -16,6 +17,8 @@ interface Provisional {
   readonly spaces: Set<Space>;
   /** The monotonic time at which these namespaces move to the shared budget. */
   untilMs: number;
+  /** Writes that would exceed this size are dropped. Infinity while the initial data is arriving. */
+  ceilingBytes: number;
 }
 
 export class Budgets {
@@ -73,8 +76,27 @@ export class Budgets {
    * shared budget. Together, they may hold `maxBytes`.
    */
   defer(untilMs: number, maxBytes: number): void {
-    this.#provisional ??= { budget: this.#create({ maxKeys: maxSlots >> 1, maxBytes }), spaces: new Set(), untilMs };
-    this.#provisional.untilMs = untilMs;
+    const budget = this.#provisional?.budget ?? this.#create({ maxKeys: maxSlots >> 1, maxBytes });
+    const spaces = this.#provisional?.spaces ?? new Set();
+    this.#provisional = { budget, spaces, untilMs, ceilingBytes: Number.POSITIVE_INFINITY };
+  }
+
+  /** Lets the provisional budget grow by at most the cache's `maxBytes`, until the next call of `defer`. */
+  limitGrowth(): void {
+    const provisional = this.#provisional;
+    if (provisional === undefined) return;
+    provisional.ceilingBytes = Math.min(provisional.ceilingBytes, provisional.budget.bytes + this.#options.maxBytes);
+  }
+
+  /**
+   * Whether a write must be dropped because the provisional budget cannot grow. Evicting instead would let one namespace
+   * displace another that its limits will protect.
+   */
+  exceedsCeiling(space: Space, key: string, bytes: number): boolean {
+    if (this.#provisional === undefined || this.of(space) !== this.#provisional.budget) return false;
+    const slot = space.index.find(key);
+    const replacedBytes = slot < 0 ? 0 : this.#slots.sizes[slot]!;
+    return this.#provisional.budget.bytes + bytes - replacedBytes > this.#provisional.ceilingBytes;
   }
 
   /** Evicts entries after a write until the namespace's budget is within its limits. Spares the written entry. */
@@ -142,7 +164,8 @@ export class Budgets {
     budget.count += moved.length;
     budget.bytes += space.bytes;
     space.budget = budget;
-    this.#provisional?.spaces.delete(space);
+    const wasProvisional = this.#provisional?.spaces.delete(space) === true;
+    if (wasProvisional && Number.isFinite(this.#provisional!.ceilingBytes)) this.limitGrowth();
     return moved;
   }
 
