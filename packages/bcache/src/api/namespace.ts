@@ -109,9 +109,14 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     options?: FillOptions | Duration,
   ): Promise<Filled<V, T> | undefined>;
   getOrSet(key: string, filler: Filler<V>, optionsOrTtl?: FillOptions | Duration): Promise<V | undefined> {
-    // `options` is undefined for a plain TTL, so that a hit does not pay for converting it.
-    const options = typeof optionsOrTtl === 'object' ? optionsOrTtl : undefined;
-    if (options?.forceRefresh) return this.#getOrSet(key, undefined, filler, options);
+    // Read the options together and before any call, so that V8 checks the object's shape only once.
+    let { refreshAhead } = this.defaults;
+    let isObserved = false;
+    if (typeof optionsOrTtl === 'object' && optionsOrTtl !== null) {
+      if (optionsOrTtl.forceRefresh) return this.#getOrSet(key, undefined, filler, optionsOrTtl);
+      refreshAhead = optionsOrTtl.refreshAhead ?? refreshAhead;
+      isObserved = optionsOrTtl.onOutcome !== undefined;
+    }
     let value: V | undefined;
     try {
       value = this.get(key);
@@ -120,8 +125,7 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     }
     // An invalid filler takes the slow path even on a hit, so that it is reported.
     const isHit = value !== undefined && typeof filler === 'function';
-    if (isHit && (options?.refreshAhead ?? this.defaults.refreshAhead) === 0 && options?.onOutcome === undefined)
-      return Promise.resolve(value);
+    if (isHit && refreshAhead === 0 && !isObserved) return Promise.resolve(value);
     return this.#getOrSet(key, value, filler, toFillOptions(optionsOrTtl));
   }
 
