@@ -23,7 +23,7 @@ const minPoolBytes = 64 * 1024;
 const maxLagShares = 1.5;
 /** How many checks broadcasts wait for another node. Unlike a time limit, this tolerates our own pauses. */
 const maxChecks = 5;
-const checkIntervalMs = 50;
+const checkIntervalMs = 100;
 
 export interface OutboxSetup {
   readonly instance: string;

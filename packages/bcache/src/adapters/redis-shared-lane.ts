@@ -13,6 +13,8 @@ import { envelopeBytes, overheadBytes } from './redis-lane.js';
 export const firstSharedPosition: number = 2 ** 47;
 /** How many senders have a turn at a time. With more than one, a paused sender does not hold up the queue. */
 const concurrentTurns = 2;
+/** A single message may exceed the allowance by this factor. Cutting it would double the cost of an ordinary write. */
+const singleMessageFactor = 3;
 
 /** A broadcast, or an action that must wait until the earlier broadcasts have been published. */
 export type Queued = Uint8Array | (() => void);
@@ -101,16 +103,18 @@ export class SharedLane {
   /** Publishes as much as this node's allowance or turn permits, and a probe after each share. */
   drain(shareBytes: number, memberCount: number): void {
     if (this.#needsTurn && !this.#hasTurn) return;
-    const limitBytes =
-      shareBytes / (this.#needsTurn ? Math.min(this.#waitingSenders.size, concurrentTurns) : memberCount);
+    const allowanceBytes = shareBytes / memberCount;
+    const turnBytes = shareBytes / Math.min(this.#waitingSenders.size, concurrentTurns);
+    const limitBytes = Math.floor(this.#needsTurn ? turnBytes : allowanceBytes);
     if (this.#needsTurn) this.#waitingSenders.delete(this.#instance);
     this.#needsTurn = false;
     let completedCount = 0;
     for (const item of this.#queue) {
       if (typeof item === 'function') item();
       else {
-        const roomBytes = Math.floor(limitBytes) - (this.#sentPosition - this.#echoedPosition);
-        this.#needsTurn = !this.#publishPart(item, Math.max(0, roomBytes));
+        const transitBytes = this.#sentPosition - this.#echoedPosition;
+        const isUncut = transitBytes === 0 && item.length <= singleMessageFactor * allowanceBytes;
+        this.#needsTurn = !this.#publishPart(item, isUncut ? item.length : Math.max(0, limitBytes - transitBytes));
         if (this.#needsTurn) break;
       }
       completedCount++;

@@ -306,12 +306,12 @@ test('senders that freeze while they have a turn delay the others by less than a
   const [a, b] = [await pool.start('a'), await pool.start('b')];
   for (const { bus } of senders) bus.broadcast(new Uint8Array(mebibyte));
   frozen.isFrozen = true;
-  a.bus.broadcast(new Uint8Array(200_000));
+  a.bus.broadcast(new Uint8Array(300_000));
   await setImmediate();
   assert.deepEqual(b.lengths, []);
   pool.clock.pass(900);
   await setImmediate();
-  assert.deepEqual(b.lengths, [200_000]);
+  assert.deepEqual(b.lengths, [300_000]);
 });
 
 test('a sender whose request for a turn is lost asks again', async (context) => {
@@ -336,6 +336,16 @@ test('ordinary writes are published once, however many instances receive them', 
   }
   assert.equal(b.lengths.length, 500);
   assert.ok(pool.server.published.length < 550, `${pool.server.published.length} commands`);
+});
+
+test('a value of ordinary size is not cut into parts among many instances', async () => {
+  const pool = new Pool();
+  const a = await pool.start('a');
+  for (let i = 1; i < 20; i++) await pool.start(`n${i}`);
+  pool.server.published.length = 0;
+  a.bus.broadcast(new Uint8Array(10_000));
+  await setImmediate();
+  assert.equal(pool.server.published.length, 1);
 });
 
 test('an idle lane does not hold up the others after the pool has grown', async () => {

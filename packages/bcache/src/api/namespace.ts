@@ -110,7 +110,7 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
   ): Promise<Filled<V, T> | undefined>;
   getOrSet(key: string, filler: Filler<V>, optionsOrTtl?: FillOptions | Duration): Promise<V | undefined> {
     // Read the options together and before any call, so that V8 checks the object's shape only once.
-    let { refreshAhead } = this.defaults;
+    let refreshAhead: number | boolean = this.defaults.refreshAhead;
     let isObserved = false;
     if (typeof optionsOrTtl === 'object' && optionsOrTtl !== null) {
       if (optionsOrTtl.forceRefresh) return this.#getOrSet(key, undefined, filler, optionsOrTtl);
