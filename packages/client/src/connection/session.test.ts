@@ -1,13 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { SessionStamp } from '@dcache/protocol';
-import { turn } from '@dcache/testing';
+import { HandClock, turn } from '@dcache/testing';
 import { Session, sessionExpired } from './session.js';
+
+const ttlMs = 300_000;
 
 /** A session whose writes the test completes. */
 function make() {
   let opened = 0;
-  const session = new Session(async () => ++opened * 100);
+  const clock = new HandClock();
+  const session = new Session(async () => ++opened * 100, ttlMs, clock);
   const stamps: SessionStamp[] = [];
   const ends: ((result: number | typeof sessionExpired) => void)[] = [];
   const write = (): Promise<number> =>
@@ -15,7 +18,7 @@ function make() {
       stamps.push(stamp);
       return new Promise((resolve) => ends.push(resolve));
     });
-  return { session, stamps, ends, write, opened: () => opened };
+  return { clock, session, stamps, ends, write, opened: () => opened };
 }
 
 test('the lowest unanswered number advances over the answered ones', async () => {
@@ -72,12 +75,22 @@ test('if a session has expired, its writes share one new session', async () => {
   await Promise.all(writes);
 });
 
+test('a session is replaced before use once it has been idle for nearly its TTL, but not because of its age', async () => {
+  const { clock, session } = make();
+  const ids: number[] = [];
+  for (const idleMs of [0, ttlMs - 10_000, ttlMs - 10_000, ttlMs - 1_000, 0]) {
+    clock.pass(idleMs);
+    ids.push(await session.run(async (stamp) => stamp.session));
+  }
+  assert.deepEqual(ids, [100, 100, 100, 200, 200]);
+});
+
 test('if a session cannot be opened, the waiting writes fail, and the next write tries again', async () => {
   let tries = 0;
   const session = new Session(async () => {
     if (++tries === 1) throw new Error('no servers');
     return 5;
-  });
+  }, ttlMs);
   const both = await Promise.allSettled([session.run(async () => 1), session.run(async () => 1)]);
   assert.deepEqual(
     both.map((one) => one.status),
