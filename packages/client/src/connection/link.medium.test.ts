@@ -8,6 +8,8 @@ import { cacheService, cacheServiceV1, grpcEmpty, v1GetRequest } from '@dcache/p
 import { eventually, freePort, turn, until } from '@dcache/testing';
 import { FakeServer } from '#test/fake-server.js';
 import { Client } from '../client.js';
+import { resolveOptions } from '../options/options.js';
+import { Caller } from './caller.js';
 import { Link } from './link.js';
 
 const started: { stop(): Promise<void> }[] = [];
@@ -101,6 +103,44 @@ test('the reply to a write is no progress while a read is waiting', async () => 
   await read;
   await call(true);
   assert.equal(link.activity().progress, 1);
+});
+
+test('an avoided server that rejects probes, as 0.11.0 does, is used again once it replies', async () => {
+  const link = new Link((await start('n0')).address, { tls: undefined, token: undefined });
+  started.push({ stop: async () => link.close() });
+  assert.equal(await link.probe(), 'rejected');
+  link.moveCalls();
+  await until('the avoidance ends', () => {
+    link.probeIfDue();
+    return !link.isDown;
+  });
+});
+
+test('a call that cannot be deduplicated stays on a stalled server', async () => {
+  const fake = await start('n0');
+  const caller = new Caller(resolveOptions({ address: fake.address, timeoutMs: 600_000, attemptTimeoutMs: 600_000 }));
+  started.push({ stop: async () => caller.close() });
+  const limit = caller.limit({}, /* needsLeader */ true);
+  fake.onGet.push('silence');
+  const result = caller.call(cacheServiceV1.get, v1GetRequest(new Uint8Array(1), undefined), 'any', 'once', limit);
+  await until('the server has the call', () => fake.gets === 1);
+  (await caller.linkTo(fake.address, limit)).moveCalls();
+  const ending = assert.rejects(result, /the client was closed/);
+  await turn();
+  caller.close();
+  await ending;
+});
+
+test('an overdue stream leads to probes only while the link has a connection', async () => {
+  const fake = await start('n0');
+  const link = new Link(fake.address, { tls: undefined, token: 'secret' });
+  started.push({ stop: async () => link.close() });
+  await link.call(cacheService.getServers, grpcEmpty(), { deadlineMs: performance.now() + 600_000, signal: undefined });
+  link.expectMessage();
+  assert.equal(link.activity().isWaiting, true);
+  fake.breakAll();
+  await until('the connection is lost', () => !link.isConnected);
+  assert.equal(link.activity().isWaiting, false);
 });
 
 test('a server that still completes writes loses only its reads', async (t) => {

@@ -4,7 +4,7 @@ import { HandClock, turn } from '@dcache/testing';
 import { type Activity, type ProbeResult, StallDetector, type WatchedServer } from './stall-detector.js';
 
 class FakeServer implements WatchedServer {
-  state: Activity = { isWaiting: true, requestBytes: 0, replies: 0, progress: 0, receivedBytes: 0 };
+  state: Activity = { isWaiting: true, uploadMs: 0, replies: 0, progress: 0, receivedBytes: 0 };
   readonly probes: ((result: ProbeResult) => void)[] = [];
   /** If set, probes end immediately. */
   result: ProbeResult | undefined;
@@ -112,7 +112,7 @@ test('a large response counts as progress, but replies that need no leader do no
 
 test('a large request gets time for its upload', async () => {
   const { suspect, pass } = start('ok');
-  suspect.state = { ...suspect.state, requestBytes: 250_000 };
+  suspect.state = { ...suspect.state, uploadMs: 1_000 };
   await pass(1_000);
   assert.equal(suspect.probes.length, 0);
   await pass(300);
@@ -130,6 +130,15 @@ test('a distant server gets more time, until it has replied quickly for a while'
   });
   await pass(100);
   assert.equal(suspect.probes.length, 1);
+});
+
+test('even the most patient server loses its calls 350 ms after another has replied', async () => {
+  const { detector, suspect, pass } = start('ok');
+  detector.onRecovery(suspect, 10_000);
+  await pass(800 + 300);
+  assert.deepEqual([suspect.probes.length, suspect.moves], [1, 0]);
+  await pass(50);
+  assert.equal(suspect.moves, 1);
 });
 
 test('a pause of this process moves nothing', async () => {

@@ -4,8 +4,8 @@ import { type Clock, realTimers } from '@dcache/base';
 export interface Activity {
   /** Whether a call or a watch is waiting for the server. */
   readonly isWaiting: boolean;
-  /** The size of the oldest waiting request. */
-  readonly requestBytes: number;
+  /** The time that the oldest waiting request may need to reach the server. */
+  readonly uploadMs: number;
   /** The number of replies. */
   readonly replies: number;
   /** The number of replies that show that the waiting calls can complete too. */
@@ -34,8 +34,6 @@ const maxGraceChecks = 6;
 const repliesToRelax = 100;
 /** A message that arrives at this rate counts as progress. */
 const minReceivedBytesPerCheck = 1_000;
-/** An upload is invisible to the client, so it gets the time that it needs at 2 Mbit/s. */
-const uploadBytesPerCheck = 12_500;
 
 /** The probes of a silent server and of others. */
 interface Comparison {
@@ -120,7 +118,7 @@ export class StallDetector<Server extends WatchedServer> {
         this.#setPatience(state, state.patience >> 1);
       state.silentChecks = 0;
     } else if (!comparison) {
-      if (++state.silentChecks >= state.patience + Math.floor(activity.requestBytes / uploadBytesPerCheck))
+      if (++state.silentChecks >= state.patience + Math.floor(activity.uploadMs / checkIntervalMs))
         this.#compare(server, state);
     } else if (comparison.checksBehind !== undefined) {
       if (++comparison.checksBehind <= Math.min(state.patience, maxGraceChecks)) return;

@@ -8,6 +8,8 @@ import { Status } from '@dcache/grpc/client';
 import { until } from '@dcache/testing';
 import { FakeServer } from '#test/fake-server.js';
 import { Client } from '../client.js';
+import { Link } from './link.js';
+import { Topology } from './topology.js';
 
 /** The client knows only the seed, which announces another server as its leader. */
 async function start(context: TestContext, discover = true) {
@@ -102,4 +104,14 @@ test('the process ends after close, at any stage of the check of an address', as
       await client.close();
     }`;
   await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', program], { timeout: 60_000 });
+});
+
+test('a server is compared with up to two others, and never with itself', () => {
+  const makeLink = (address: string): Link => new Link(address, { tls: undefined, token: undefined });
+  const alternatives = [1, 2, 5].map((length) => {
+    const seeds = Array.from({ length }, (_, at) => `127.0.0.1:${at + 1}`);
+    const topology = new Topology({ seeds, discover: false, makeLink, start: 0 });
+    return topology.alternativesTo(topology.link(seeds[0]!)).map(({ address }) => address);
+  });
+  assert.deepEqual(alternatives, [[], ['127.0.0.1:2'], ['127.0.0.1:2', '127.0.0.1:3']]);
 });
