@@ -20,6 +20,7 @@ const benchmarks = {
   start: 'How soon does a new cluster accept a write?',
   failover: 'How soon are writes accepted again after the leader fails?',
   'one-bad-node': 'How many requests of each kind of client fail while one node of three is half-broken?',
+  overload: 'How many calls does an overloaded cluster complete, compared with the previous release?',
   idle: 'How much CPU time do idle nodes use, compared with the previous release?',
   growth: 'How do costs scale with keys, values and nodes?',
   import: 'How much time and memory does an import from Redis need?',
@@ -54,6 +55,7 @@ const usesBundle = [
   'replay',
   'one-caller',
   'client-cost',
+  'overload',
 ];
 const collectsGarbage = ['bcache', 'bcache-rows', 'snapshot'];
 
