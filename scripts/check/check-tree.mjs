@@ -48,7 +48,17 @@ const arrows = {
   client: ['@dcache/base', '@dcache/grpc', '@dcache/protocol', '@dcache/backup'],
   bcache: ['@dcache/base', '@dcache/serf'],
   all: ['dcache', '@dcache/client', 'bcache'],
-  sim: ['@dcache/base', '@dcache/raft', '@dcache/store', '@dcache/protocol', 'bcache', 'dcache', '@dcache/client'],
+  sim: [
+    '@dcache/base',
+    '@dcache/raft',
+    '@dcache/store',
+    '@dcache/grpc',
+    '@dcache/state',
+    '@dcache/protocol',
+    'bcache',
+    'dcache',
+    '@dcache/client',
+  ],
 };
 /** Entry points other than the index, and the packages that may import each of them. */
 const entries = {

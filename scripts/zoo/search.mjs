@@ -1,5 +1,5 @@
 // Searches for one bug in a process of its own, which the bug may block or end:
-// `search.mjs FILE core|driver|long|pipelines|stalls|ahead|calm|elections|usurpers|rebels|flickers|backups|deployments|settings|leaves FROM COUNT STORY`
+// `search.mjs FILE core|driver|long|pipelines|stalls|ahead|calm|elections|usurpers|rebels|flickers|backups|deployments|settings|leaves|client FROM COUNT STORY`
 // STORY is JSON, with further options of the run.
 import { pathToFileURL } from 'node:url';
 
@@ -8,6 +8,7 @@ const {
   aheadRuns,
   pipelineRuns,
   simulate,
+  simulateClient,
   simulateDeployment,
   simulateDriver,
   simulateFailover,
@@ -48,6 +49,7 @@ for (let seed = Number(from); seed < Number(from) + Number(count); seed++) {
   const run =
     {
       core: simulate,
+      client: simulateClient,
       backups: simulateFailover,
       deployments: simulateDeployment,
       settings: simulateFilledStore,

@@ -4,6 +4,7 @@ export {
   aheadRuns,
   pipelineRuns,
   simulate,
+  simulateClient,
   simulateDeployment,
   simulateDriver,
   simulateFailover,

@@ -20,6 +20,7 @@ import { build } from 'esbuild';
 import { aheadBugs } from './ahead-bugs.mjs';
 import { backupBugs } from './backup-bugs.mjs';
 import { changeBugs } from './change-bugs.mjs';
+import { clientBugs } from './client-bugs.mjs';
 import { commandBugs } from './command-bugs.mjs';
 import { huntWithCommands } from './command-search.mjs';
 import { failoverBugs } from './failover-bugs.mjs';
@@ -38,6 +39,7 @@ const bugs = [
   ...backupBugs,
   ...failoverBugs,
   ...changeBugs,
+  ...clientBugs,
   ...commandBugs,
   ...testBugs,
 ];

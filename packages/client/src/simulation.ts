@@ -2,8 +2,9 @@
 
 export { watchUpdates } from './calls/watch.js';
 export { findClusterFault } from './cli/health.js';
+export { Client } from './client.js';
 export { AttemptError, cancellationError } from './connection/link.js';
 export type { ServerLink, Servers } from './connection/servers.js';
 export { ClientError, toFailure } from './errors/errors.js';
 export { NearReads } from './near/near-reads.js';
-export type { NearOptions } from './options/options.js';
+export type { ClientOptions, NearOptions } from './options/options.js';

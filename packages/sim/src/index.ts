@@ -42,6 +42,7 @@ export { HistoryFormatError, judgeHistory, parseHistory, type RecordedHistory } 
 export { renderExplanation } from './checker/render.js';
 export { SearchLimitError, type SearchOptions } from './checker/search.js';
 export { type Effect, findStaleRead, type StaleRead } from './checker/stale.js';
+export { simulateClient } from './client/run.js';
 export { enumerate } from './failover/choices.js';
 export { episodes, simulateFailover, stories } from './failover/run.js';
 export { HistoryRecorder, type Operation } from './history.js';

@@ -2,12 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fromUtf8 } from '@dcache/base';
 import { Client } from '@dcache/client';
 import { eventually, noThreads } from '@dcache/testing';
 import { embedRedis } from 'dcache/embedded';
 import { startRedis } from 'dcache/testing';
-import { startRelay } from '../client/call-relay.js';
+import { type RelayedCall, startRelay } from '../client/call-relay.js';
 import { Cluster, http, Node } from '../support/harness.js';
 import { noRedis, RedisEngine } from '../support/redis-engine.js';
 import { RespWire } from '../support/resp-wire.js';
@@ -120,6 +121,33 @@ for (const [name, { start, skip = false, lacks = [] }] of Object.entries(kinds))
         assert.deepEqual(results, [false, true, [200_000, undefined], 'precondition-failed', true, 1, 2]);
         const sums = [1, 1, 1].map((amount) => client.increment('busy', amount));
         assert.deepEqual([await Promise.all([...sums, client.getJson('busy')]), batches], [[3, 4, 5, 5], 3]);
+      });
+
+    if (!lacks.includes('grpc'))
+      test('late copies of writes change nothing, whether their session is in use or was replaced', async (t) => {
+        const copies: RelayedCall[] = [];
+        const address = await startRelay(t, node.port, (call) => {
+          const isWrite = ['Set', 'Increment', 'Batch'].includes(call.method);
+          if (!isWrite || copies.at(-1)?.method === call.method) return call.forward();
+          // Keep the first attempt, as a frozen node would.
+          copies.push(call);
+          return call.fail('no-leader');
+        });
+        const sessionTtlMs = 2_000;
+        await using client = new Client({ address, discover: false, timeoutMs: 60_000, sessionTtlMs });
+        await client.set('late', '10');
+        await Promise.all([client.increment('late'), client.set('late', '20'), client.increment('late')]);
+        const oldCopies = [...copies];
+        assert.equal(oldCopies.length, 3);
+        for (const [idleMs, count] of [
+          [0, 22],
+          [sessionTtlMs + 100, 23],
+        ] as const) {
+          await sleep(idleMs);
+          assert.equal(await client.increment('late'), count);
+          for (const copy of oldCopies) await copy.forward();
+          assert.equal(await client.getJson('late'), count);
+        }
       });
 
     test('a value that one protocol writes, the others read', async () => {

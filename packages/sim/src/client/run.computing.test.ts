@@ -1,0 +1,17 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { seedCount } from '@dcache/testing';
+import { clientEpisodes, simulateClient } from './run.js';
+
+for (const episode of Object.keys(clientEpisodes))
+  test(`the client copes with ${episode}`, async () => {
+    for (let seed = 1; seed <= seedCount(300, episode === 'a bad node' ? 24 : 8); seed++) {
+      const { violation } = await simulateClient({ seed, episode });
+      assert.equal(violation?.message, undefined, `seed ${seed}: ${violation?.message}`);
+    }
+  });
+
+test('the same seed gives the same run of the client', async () => {
+  const run = () => simulateClient({ seed: 1, episode: 'a bad node' });
+  assert.deepEqual(await run(), await run());
+});
