@@ -3,15 +3,16 @@
 // machine with root, unshare, nsenter, ip, cc and haproxy.
 //
 //   --only NAME   runs only the cases whose name contains this text, such as frozen/leader
+//   --redis       measures Redis with Sentinel instead, for comparison
 //   --list        prints the names of the cases
 import { parseArgs } from 'node:util';
 import { startWorker } from './compare/calls.mjs';
-import { cases, findExcesses } from './one-bad-node/limits.mjs';
+import { cases, findExcesses, redisCases } from './one-bad-node/limits.mjs';
 
 const { values: options } = parseArgs({
-  options: { only: { type: 'string', default: '' }, list: { type: 'boolean' } },
+  options: { only: { type: 'string', default: '' }, list: { type: 'boolean' }, redis: { type: 'boolean' } },
 });
-const selected = cases.filter(({ name }) => name.includes(options.only));
+const selected = (options.redis ? redisCases : cases).filter(({ name }) => name.includes(options.only));
 if (selected.length === 0) {
   console.error(`no case matches --only ${options.only}; --list prints their names`);
   process.exit(2);

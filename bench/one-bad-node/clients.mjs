@@ -10,6 +10,8 @@ import { ownLib } from '../aging/stores.mjs';
 const value = 'v'.repeat(500);
 const watcherCount = 6;
 const timeouts = { socketTimeout: 1_500, connectTimeout: 500, sentinelCommandTimeout: 500 };
+const variants = Object.entries({ '': {}, '+timeouts': timeouts });
+const open = (options) => new Redis(options).on('error', () => {});
 /** HAProxy's ports. Like a Kubernetes Service, `service` sends only new connections away from an unready node. */
 const proxyPorts = { balanced: 6000, service: 6001, http: 8080 };
 
@@ -18,18 +20,23 @@ export async function openClients(bench, addresses) {
   const client = new Client({ address: addresses.map((host) => `${host}:9200`) });
   await startProxy(bench, addresses);
   const clients = { client: sendThrough([client]), watch: await openWatchers(Client, client, addresses) };
-  for (const [suffix, options] of Object.entries({ '': {}, '+timeouts': timeouts })) {
-    const open = (more) => new Redis({ ...options, ...more }).on('error', () => {});
-    const sentinels = addresses.map((host) => ({ host, port: 26379 }));
-    clients[`sentinel${suffix}`] = sendThrough([open({ sentinels, name: 'cache', failoverDetector: true })]);
+  Object.assign(clients, openSentinelClients(addresses));
+  for (const [suffix, options] of variants) {
     for (const name of ['balanced', 'service']) {
-      const pool = addresses.map(() => open({ port: proxyPorts[name] }));
+      const pool = addresses.map(() => open({ ...options, port: proxyPorts[name] }));
       // HAProxy gives each node one of these connections only if no others arrive in between.
       await Promise.all(pool.map((connection) => once(connection, 'ready')));
       clients[`${name}${suffix}`] = sendThrough(pool);
     }
   }
   return { ...clients, http: sendHttp };
+}
+
+export function openSentinelClients(addresses) {
+  const common = { sentinels: addresses.map((host) => ({ host, port: 26379 })), name: 'cache', failoverDetector: true };
+  return Object.fromEntries(
+    variants.map(([suffix, options]) => [`sentinel${suffix}`, sendThrough([open({ ...options, ...common })])]),
+  );
 }
 
 function sendThrough(connections) {

@@ -13,6 +13,14 @@ export const cases = faults.flatMap((fault) =>
   ),
 );
 
+/** The faults of a Redis primary. They have no limits. */
+export const redisCases = ['killed', 'vanished', 'frozen', 'cut-off', 'hung-disk'].map((fault) => ({
+  name: `${fault}/leader/redis`,
+  fault,
+  role: 'leader',
+  storage: 'redis',
+}));
+
 /**
  * The limits for the first 8 s of the clients that cannot leave a node themselves, as `[leader, follower]`. They are the
  * results of 0.11.0. ioredis with its default timeouts has no limit if the node has stopped running.
@@ -37,6 +45,7 @@ function firstLimitOf({ fault, role }, client) {
 
 /** Returns a text for each limit that the results exceed. */
 export function findExcesses(oneCase, results) {
+  if (oneCase.storage === 'redis') return [];
   return Object.entries(results).flatMap(([client, { first, last, slow }]) => {
     if (oneCase.fault === 'slow-disk')
       return slow > maxSlowPercent ? `${client} had ${slow}% slow requests, but the limit is ${maxSlowPercent}%` : [];

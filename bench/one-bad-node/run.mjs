@@ -1,6 +1,6 @@
 // Runs one case in its own network namespace, with a further namespace for each node.
 import { execFileSync } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -9,7 +9,8 @@ import { Network } from '../../test/dist/chaos/network.js';
 import { ownLib } from '../aging/stores.mjs';
 import { Bench } from '../cluster.mjs';
 import { serveCalls } from '../compare/calls.mjs';
-import { openClients } from './clients.mjs';
+import { openClients, openSentinelClients } from './clients.mjs';
+import { startRedis } from './redis.mjs';
 
 const warmUpMs = 4_000;
 const faultMs = 20_000;
@@ -26,24 +27,18 @@ serveCalls({ run });
 
 async function run({ fault, role, storage }) {
   const network = await Network.create();
-  const nodes = await startNodes(network, storage);
-  const clients = await openClients(
-    bench,
-    nodes.map(({ address }) => address),
-  );
-  const leader = await eventually('a leader', async () => {
-    const statuses = await Promise.all(nodes.map(async (node) => (await ask(node, 'status')).json()));
-    return nodes[statuses.findIndex((status) => status.role === 'leader')];
-  });
+  const nodes = await createNodes(network);
+  const addresses = nodes.map(({ address }) => address);
+  const leader = await (storage === 'redis' ? startRedis(bench, nodes) : startCluster(nodes, storage));
+  const clients = storage === 'redis' ? openSentinelClients(addresses) : await openClients(bench, addresses);
   const bad = role === 'leader' ? leader : nodes.find((node) => node !== leader);
   const others = nodes.filter((node) => node !== bad);
   const cut = (peers) => Promise.all(peers.flatMap((peer) => [network.cut(bad, peer), network.cut(peer, bad)]));
   const inject = {
-    killed: () => bad.child.kill('SIGKILL'),
+    killed: () => bad.kill('SIGKILL'),
     // Not even the kernel responds.
-    vanished: () =>
-      bad.child.kill('SIGSTOP') && Promise.all([application, ...others].map((to) => network.cut(bad, to))),
-    frozen: () => bad.child.kill('SIGSTOP'),
+    vanished: () => bad.kill('SIGSTOP') && Promise.all([application, ...others].map((to) => network.cut(bad, to))),
+    frozen: () => bad.kill('SIGSTOP'),
     'cut-off': () => cut(others),
     'one-link': () => cut([role === 'leader' ? others[0] : leader]),
     'hung-disk': () => writeFileSync(bad.slowDiskFile, '1000000'),
@@ -55,24 +50,36 @@ async function run({ fault, role, storage }) {
 
 const ask = ({ address }, page) => fetch(`http://${address}:9200/-/${page}`);
 
-async function startNodes(network, storage) {
+/** Creates three hosts. A node's `start` runs a program on its host and disk, and `kill` signals all of its programs. */
+async function createNodes(network) {
   const library = join(bench.folder, 'slow-disk.so');
   execFileSync('cc', ['-shared', '-fPIC', '-o', library, fileURLToPath(new URL('slow-disk.c', import.meta.url))]);
   const hosts = [await network.addHost(), await network.addHost(), await network.addHost()];
-  const nodes = hosts.map((host, at) => {
-    const slowDiskFile = join(bench.folder, `slow${at}`);
-    const [program, ...args] = [
-      ...[...host.enter, 'env', `LD_PRELOAD=${library}`, `SLOW_DISK_FILE=${slowDiskFile}`],
-      ...[process.execPath, join(ownLib, 'dcache-bin.js'), '--id', `node${at}`, '--addr', `${host.address}:9000`],
-      ...['--http', '--grpc', '--redis-port', '6379', '--sentinel-port', '26379', '--insecure'],
-      ...(at === 0 ? ['--bootstrap'] : ['--join', `${hosts[0].address}:9000`]),
-      ...(storage === 'disk' ? ['--in-memory=false', '--data-dir', join(bench.folder, `node${at}`)] : []),
-    ];
-    return { ...host, slowDiskFile, child: bench.start(program, args, /* quiet */ true) };
+  return hosts.map((host, at) => {
+    const [folder, slowDiskFile] = [join(bench.folder, `node${at}`), join(bench.folder, `slow${at}`)];
+    mkdirSync(folder);
+    const [program, ...args] = [...host.enter, 'env', `LD_PRELOAD=${library}`, `SLOW_DISK_FILE=${slowDiskFile}`];
+    const children = [];
+    const start = (...command) => children.push(bench.start(program, [...args, ...command], /* quiet */ true));
+    return { ...host, folder, slowDiskFile, start, kill: (signal) => children.every((child) => child.kill(signal)) };
   });
+}
+
+/** Starts dcache on each node, and returns the leader. */
+async function startCluster(nodes, storage) {
+  for (const [at, { address, folder, start }] of nodes.entries())
+    start(
+      ...[process.execPath, join(ownLib, 'dcache-bin.js'), '--id', `node${at}`, '--addr', `${address}:9000`],
+      ...['--http', '--grpc', '--redis-port', '6379', '--sentinel-port', '26379', '--insecure'],
+      ...(at === 0 ? ['--bootstrap'] : ['--join', `${nodes[0].address}:9000`]),
+      ...(storage === 'disk' ? ['--in-memory=false', '--data-dir', folder] : []),
+    );
   for (const node of nodes)
     await eventually('three voters', async () => /^raft_voters 3/m.test(await (await ask(node, 'metrics')).text()));
-  return nodes;
+  return eventually('a leader', async () => {
+    const statuses = await Promise.all(nodes.map(async (node) => (await ask(node, 'status')).json()));
+    return nodes[statuses.findIndex((status) => status.role === 'leader')];
+  });
 }
 
 /** Starts each request when it is due, even if earlier requests are pending. Latency counts from the due time. */
