@@ -57,6 +57,8 @@ export interface RaftStatus {
   readonly isReadable: boolean;
   /** Whether this node's disk is full. */
   readonly isDiskFull: boolean;
+  /** How long the log has had a write pending without completing any, in milliseconds. 0 if no write is pending. */
+  readonly writingForMs: number;
 }
 
 /** Counters since startup, and current gauges. Durations are in seconds, sizes in bytes. */
@@ -139,6 +141,7 @@ export function describeStatus(
   log: LogReader & Pick<LogStorage, 'isFull'>,
   state: SnapshotMetadata,
   isReadable: boolean,
+  writingForMs: number,
 ): RaftStatus {
   const hardState = core === undefined ? log.initialState().hardState : undefined;
   // Use a single object literal, because merging objects is several times slower.
@@ -158,6 +161,7 @@ export function describeStatus(
     progress: core === undefined ? [] : core.peers.map((peer) => progressOf(peer, id)),
     isReadable,
     isDiskFull: log.isFull,
+    writingForMs,
   };
 }
 

@@ -138,8 +138,8 @@ export class HandNode {
   }
 
   /** An API on the same data and log. It does not use `server`. */
-  openApi(): RespApi {
-    return new RespApi(this.#options);
+  openApi(options: Partial<RespApiOptions> = {}): RespApi {
+    return new RespApi({ ...this.#options, ...options });
   }
 
   readonly find: Find = (key) => this.machine.read(key);

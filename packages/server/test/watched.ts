@@ -13,6 +13,7 @@ export class Watched {
   readonly service: WatchService;
   cluster: string | undefined = cluster;
   hasLeader = true;
+  hasHungDisk = false;
   /** Called if a position is ahead of this node. */
   catchUp: () => void = () => {};
 
@@ -28,6 +29,7 @@ export class Watched {
       },
       appliedIndex: () => inner.appliedIndex,
       hasLeader: () => this.hasLeader,
+      hasHungDisk: () => this.hasHungDisk,
       onCutOff: this.feed.interrupt,
       clock: this.clock,
     });

@@ -2,6 +2,7 @@ import type { Socket } from 'node:net';
 import { endWith, hostLimits, SocketWriter } from '@dcache/base';
 import { RespReplyWriter } from '@dcache/protocol/commands';
 import type { RespServer } from '../command/command.js';
+import { UnavailableError } from '../syntax/errors.js';
 import type { ConnectionMemory } from './connection-memory.js';
 import { isTransientError } from './outage-rules.js';
 import { ReplyQueue, type Slot } from './reply-queue.js';
@@ -25,17 +26,22 @@ export class ConnectionOutput {
   readonly #server: RespServer;
   readonly #memory: ConnectionMemory;
 
-  /** `mayResend` returns whether the client can safely repeat these commands on a new connection. */
+  /**
+   * `mayResend` returns whether the client can safely repeat these commands on a new connection. `onUnavailable` is
+   * called for each reply that is an `UnavailableError`.
+   */
   constructor(
     socket: Socket,
     server: RespServer,
     memory: ConnectionMemory,
     mayResend: (unanswered: readonly Slot[]) => boolean,
+    onUnavailable: () => void,
   ) {
     this.replies = new ReplyQueue(this.writer, (error, unanswered) => {
       // Returning false closes the connection instead of sending the error, so that the client resends its commands.
       if (isTransientError(error, server) && mayResend(unanswered())) return false;
       server.accounting.countErrorReply(error);
+      if (error instanceof UnavailableError) onUnavailable();
       return true;
     });
     this.sender = new SocketWriter(socket);

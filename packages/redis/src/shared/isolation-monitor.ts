@@ -9,6 +9,23 @@ const pollIntervalMs = 1_000;
  * counted instead of time, because a long script delays them.
  */
 const maxFailedChecks = 3 * timeoutScale;
+/** Clients are sent away only after this many further checks, so that load balancers have noticed the outage. */
+const balancerChecks = 2;
+/** A client that still connects this long after the node has stopped serving is assumed to have no other node. */
+const maxReroutingMs = 30_000;
+
+export interface IsolationOptions {
+  /** Without this, no checks run. */
+  readonly canServe?: (() => boolean) | undefined;
+  readonly whyStuck?: (() => string | undefined) | undefined;
+  /** Whether other nodes can probably serve. Called at each check while this node is isolated or stuck. */
+  readonly pollLocalOutage?: (() => boolean) | undefined;
+  /** Called at each check while the node is isolated. */
+  readonly onIsolated: () => void;
+  /** Called at each check while `isServedElsewhere` can be true. */
+  readonly onLocalOutage: () => void;
+  readonly clock: Clock;
+}
 
 /** The error that an isolated node returns for health checks and for requests about other nodes. */
 export function isolatedError(reason = 'it cannot reach a leader or its engine'): RespError {
@@ -28,25 +45,39 @@ export class IsolationMonitor {
   #consecutiveFailures = 0;
   /** If this has a `reason`, the node counts as isolated regardless of the checks. */
   #availability: Availability = { kind: 'normal' };
-  readonly #dismissClients: () => void;
+  readonly #options: IsolationOptions;
   readonly #retries = new Set<() => void>();
+  /** The time of the last check at which the node could serve. */
+  #lastServedAtMs = Number.NEGATIVE_INFINITY;
+  /** The number of consecutive checks at which the node was isolated or stuck. */
+  #outageChecks = 0;
+  #isOutageLocal = false;
 
-  /** Calls `dismissClients` at each check while the node is isolated. Without `canServe`, no checks run. */
-  constructor(
-    canServe: (() => boolean) | undefined,
-    clock: Clock,
-    dismissClients: () => void,
-    whyStuck?: () => string | undefined,
-  ) {
+  constructor(options: IsolationOptions) {
+    const { canServe, whyStuck, clock } = options;
+    this.#options = options;
     this.whyStuck = whyStuck ?? (() => undefined);
-    this.#dismissClients = dismissClients;
     this.#canServe = canServe ?? (() => true);
-    const poll = (): void => {
-      // A stuck node keeps its waiting clients, because the leader still serves them, and the node may catch up.
-      this.#consecutiveFailures = this.#canServe() || this.whyStuck() ? 0 : this.#consecutiveFailures + 1;
-      this.#notifyClients();
-    };
-    this.stop = canServe ? clock.every(pollIntervalMs, poll) : () => {};
+    this.stop = canServe ? clock.every(pollIntervalMs, () => this.#check()) : () => {};
+  }
+
+  #check(): void {
+    const { pollLocalOutage, onLocalOutage, clock } = this.#options;
+    const canServe = this.#canServe();
+    if (canServe) this.#lastServedAtMs = clock.monotonicMs();
+    // A stuck node keeps its waiting clients, because the leader still serves them, and the node may catch up.
+    this.#consecutiveFailures = canServe || this.whyStuck() ? 0 : this.#consecutiveFailures + 1;
+    this.#outageChecks = this.isIsolatedOrStuck ? this.#outageChecks + 1 : 0;
+    // The first calls only gather the responses of the other nodes.
+    this.#isOutageLocal = this.#outageChecks > 0 && pollLocalOutage?.() === true && this.#outageChecks > balancerChecks;
+    if (this.#isOutageLocal) onLocalOutage();
+    this.#notifyClients();
+  }
+
+  /** Whether a command of the client has failed in the current outage, and a new connection would reach a better node. */
+  isServedElsewhere({ connectedAtMs, failedAtMs }: { connectedAtMs: number; failedAtMs: number }): boolean {
+    if (!this.#isOutageLocal || this.#canServe()) return false;
+    return failedAtMs > this.#lastServedAtMs && connectedAtMs < this.#lastServedAtMs + maxReroutingMs;
   }
 
   /** Whether the node is isolated or stuck. Becomes false as soon as it can serve again. */
@@ -71,7 +102,7 @@ export class IsolationMonitor {
   }
 
   #notifyClients(): void {
-    if (this.#isIsolated) this.#dismissClients();
+    if (this.#isIsolated) this.#options.onIsolated();
     for (const retry of this.#retries) retry();
     this.#retries.clear();
   }

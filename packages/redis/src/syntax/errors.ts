@@ -18,8 +18,11 @@ export function toErrorOrRethrow(thrown: unknown): RespError {
   throw thrown;
 }
 
+/** The reply to a command that failed because of the state of the node or cluster. See `isUnavailable`. */
+export class UnavailableError extends RespError {}
+
 /** The reply to a command that failed only because the cluster is unavailable. Scripts cannot produce it. */
-export class OutageError extends RespError {}
+export class OutageError extends UnavailableError {}
 
 /** An outage error for a command that may or may not have been applied. */
 export class UnknownOutcomeError extends OutageError {}
@@ -45,7 +48,7 @@ export function toError(thrown: unknown): RespError {
   const { code: causeCode } = error.cause instanceof DcacheError ? error.cause : error;
   const message = `${errorTable[error.code].resp} ${error.message}`;
   const isOutage = outageCodes.has(error.code) && outageCodes.has(causeCode) && !(error.cause instanceof RespError);
-  if (!isOutage) return new RespError(message);
+  if (!isOutage) return isUnavailable(error) ? new UnavailableError(message) : new RespError(message);
   return isUnknownOutcome(error.code) ? new UnknownOutcomeError(message) : new OutageError(message);
 }
 

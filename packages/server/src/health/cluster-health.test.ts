@@ -29,6 +29,7 @@ function member(id: 1 | 2) {
     appliedIndex: 0,
     commitIndex: 0,
     lastIndex: 0,
+    writingForMs: 0,
     forsaken: new Set(),
     progress: id === 1 ? [{ id: 2, matchIndex: 0 }] : [],
     confState: { voters: [1, 2], votersOutgoing: [], learners: [] },
@@ -55,7 +56,7 @@ function member(id: 1 | 2) {
       clock.pass(1_000);
     }
   };
-  return { health, status, hear, run };
+  return { health, status, hear, run, clock };
 }
 
 test('a busy follower that stays a second behind its leader is not stuck', () => {
@@ -79,11 +80,28 @@ test('a follower that falls behind is stuck until it has caught up', () => {
   assert.equal(health.node.checkStuck(), undefined);
 });
 
+test('a follower whose disk has hung is stuck as soon as it falls behind, and not before', () => {
+  const { health, status, hear, run, clock } = member(2);
+  status.writingForMs = longSeconds * 1_000;
+  run((second) => {
+    assert.equal(health.node.checkStuck(), undefined);
+    status.appliedIndex = second;
+    hear(second);
+  });
+  hear(longSeconds + 1);
+  clock.pass(1_000);
+  assert.match(health.node.checkStuck()!, /disk is not responding/);
+  assert.equal(health.node.checkStuckAlone(), true);
+  status.writingForMs = 0;
+  assert.equal(health.node.checkStuck(), undefined);
+});
+
 test('a leader that cannot commit the first entry of its term is stuck', () => {
   const { health, status, run } = member(1);
   status.term++;
   run();
   assert.match(health.node.checkStuck()!, /new leader/);
+  assert.equal(health.node.checkStuckAlone(), false);
 });
 
 test('an uncommitted entry is an outage only if its transfer makes no progress', () => {
@@ -124,6 +142,7 @@ test('a follower is stuck while the leader does not receive its reports', () => 
   const { health, hear, run } = member(2);
   run(() => health.receive(1, encodeReport({ heard: [], backup, isStuck: false, assessment, appliedIndex: 0 })));
   assert.match(health.node.checkStuck()!, /is not receiving/);
+  assert.equal(health.node.checkStuckAlone(), true);
   run(() => hear(0));
   assert.equal(health.node.checkStuck(), undefined);
 });

@@ -76,7 +76,7 @@ export class ClusterHealth {
   constructor(options: ClusterHealthOptions) {
     this.#options = options;
     this.#memory = new MemoryWatch(options.clock);
-    this.node = new NodeHealth(() => options.log.status(), maxMissedIntervals);
+    this.node = new NodeHealth(() => options.log.status(), maxMissedIntervals, intervalMs);
   }
 
   start(): void {

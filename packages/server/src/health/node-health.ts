@@ -4,7 +4,7 @@ import { LagWatch } from './lag-watch.js';
 
 type Progress = Pick<
   RaftStatus,
-  'id' | 'leader' | 'term' | 'commitIndex' | 'appliedIndex' | 'appliedTerm' | 'isDiskFull'
+  'id' | 'leader' | 'term' | 'commitIndex' | 'appliedIndex' | 'appliedTerm' | 'isDiskFull' | 'writingForMs'
 >;
 
 /**
@@ -18,18 +18,42 @@ export class NodeHealth {
   readonly #termLag: LagWatch;
   /** The number of consecutive observations in which the leader had not heard from this node. */
   #unheardCount = 0;
+  /** While the disk is not responding, the leader's applied index at the last observation. Otherwise 0. */
+  #indexDuringHang = 0;
+  readonly #hungAfterMs: number;
 
-  /** A fault is reported once it has persisted for `threshold` observations. */
-  constructor(status: () => Progress, threshold: number) {
+  /** A fault is reported once it has persisted for `threshold` observations, which are `intervalMs` apart. */
+  constructor(status: () => Progress, threshold: number, intervalMs: number) {
+    this.#hungAfterMs = threshold * intervalMs;
     this.#status = status;
     this.#threshold = threshold;
     this.#appliedLag = new LagWatch(threshold);
     this.#termLag = new LagWatch(threshold);
   }
 
+  /**
+   * Whether the node has fallen behind because its disk is not responding. It applies entries ahead of its disk, so the
+   * lag alone would show the fault only later.
+   */
+  get hasHungDisk(): boolean {
+    if (this.#indexDuringHang === 0) return false;
+    const { appliedIndex, writingForMs } = this.#status();
+    return appliedIndex < this.#indexDuringHang && writingForMs >= this.#hungAfterMs;
+  }
+
+  get #isUnheard(): boolean {
+    return this.#unheardCount > this.#threshold;
+  }
+
+  /** Whether the node is stuck although its leader works. A leader that cannot commit in its term stops all nodes. */
+  checkStuckAlone(): boolean {
+    return this.checkStuck() !== undefined && (this.hasHungDisk || this.#isUnheard || this.#appliedLag.isLagging);
+  }
+
   /** Returns why the node is stuck, after clearing any lag that has ended. Cheap enough to call for each request. */
   checkStuck(): string | undefined {
-    const isUnheard = this.#unheardCount > this.#threshold;
+    if (this.hasHungDisk) return 'its disk is not responding';
+    const isUnheard = this.#isUnheard;
     if (!isUnheard && !this.#appliedLag.isLagging && !this.#termLag.isLagging) return undefined;
     const { leader, appliedIndex, appliedTerm, isDiskFull } = this.#status();
     if (leader === undefined) return undefined;
@@ -43,12 +67,14 @@ export class NodeHealth {
 
   /** Samples the node's progress. Call this at a fixed interval with the leader's latest report. */
   observe(report: Pick<HealthReport, 'heard' | 'appliedIndex'> | undefined): void {
-    const { id, leader, term, commitIndex, appliedIndex, appliedTerm } = this.#status();
+    const { id, leader, term, commitIndex, appliedIndex, appliedTerm, isDiskFull, writingForMs } = this.#status();
     this.#unheardCount = report && !report.heard.includes(id) ? this.#unheardCount + 1 : 0;
     // A leader running version 0.10.0 does not report its applied index.
     const leaderIndex = report?.appliedIndex ?? commitIndex;
     // A target of 0 is always met. The leader cannot lag behind itself, and a term without a leader has no entries.
-    this.#appliedLag.observe(appliedIndex, leader === id ? 0 : leaderIndex);
+    const targetIndex = leader === id ? 0 : leaderIndex;
+    this.#appliedLag.observe(appliedIndex, targetIndex);
+    this.#indexDuringHang = writingForMs >= this.#hungAfterMs && !isDiskFull ? targetIndex : 0;
     this.#termLag.observe(appliedTerm, leader === undefined ? 0 : term);
   }
 }

@@ -185,6 +185,7 @@ export class ServerNode {
       waitUntilCaughtUp: (level) => group.requests.readStore({ level }, () => {}),
       appliedIndex: () => (group.status()?.appliedIndex ?? 0) + group.stateMachine.indexBase,
       hasLeader: () => this.#canServe(),
+      hasHungDisk: () => group.health.node.hasHungDisk,
       onCutOff: group.changes.interrupt,
     });
   }
@@ -219,6 +220,7 @@ export class ServerNode {
       loadsOnDemand: context.loadsOnDemand,
       canServe: () => this.#canServe(),
       whyStuck: () => this.#stuckReason(),
+      pollLocalOutage: () => group.localOutage.poll(),
       outage: member.outage,
       whyLoading: () => localNode.noClusterAdvice,
       disk: () => (settings.inMemory ? undefined : localNode.log),

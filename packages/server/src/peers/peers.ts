@@ -19,6 +19,7 @@ import { BusyLinks } from './busy-links.js';
 import { Dials, type DialsOptions } from './dials.js';
 import type { FrameSender } from './forwarder.js';
 import { busyProtocol, type PeerTime } from './handshake.js';
+import { probeHost } from './host-probe.js';
 import { acceptPeer, type PeerSecurity } from './peer-socket.js';
 import { UnprovenPeers, type UnprovenPeersOptions } from './unproven-peers.js';
 
@@ -165,6 +166,12 @@ export class Peers implements Transport, FrameSender {
     if (this.#links.has(id)) return false;
     const handshake = this.#lastHandshakes.get(id);
     return (handshake !== undefined && this.#closedByPeer.has(handshake)) || this.#dials.isRefused(id);
+  }
+
+  /** Resolves with false if the network does not reach the peer's host. */
+  async probeHost(id: NodeId): Promise<boolean> {
+    const address = this.#options.addressOf(id);
+    return address === undefined || probeHost(address);
   }
 
   start(handler: TransportHandler): void {

@@ -92,6 +92,18 @@ test('a client that does not read is informed about missing changes, and delays 
   await until('it goes on', () => news.at(-1)!.changes.length === 1);
 });
 
+test('a node with a hung disk ends its watches without waiting for an election', async () => {
+  const watched = new Watched();
+  const { run } = listen(await watched.service.open(all, undefined));
+  const doubts: string[] = [];
+  watched.feed.listen(({ kind }) => void doubts.push(kind));
+  Object.assign(watched, { hasLeader: false, hasHungDisk: true });
+  watched.clock.pass(progressIntervalMs);
+  await assert.rejects(run, { code: 'no-leader' });
+  watched.clock.pass(progressIntervalMs);
+  assert.deepEqual(doubts, ['replaced']);
+});
+
 test('a node that stops, or has had no leader for longer than an election, ends its watches so that they continue elsewhere', async () => {
   const watched = new Watched();
   const { service, clock, feed } = watched;

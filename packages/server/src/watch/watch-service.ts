@@ -23,6 +23,8 @@ export interface WatchedReplica {
   /** Index of the last applied entry, including Raft's internal entries. */
   readonly appliedIndex: () => number;
   readonly hasLeader: () => boolean;
+  /** Whether the node has stopped applying changes because of its disk. An election would not end that. */
+  readonly hasHungDisk?: () => boolean;
   /** Called once when this node has been without a leader for longer than an election takes. */
   readonly onCutOff: () => void;
   readonly clock: Clock;
@@ -124,10 +126,12 @@ export class WatchService {
   }
 
   #tick(): void {
-    this.#leaderlessTicks = this.#replica.hasLeader() ? 0 : this.#leaderlessTicks + 1;
+    const { hasLeader, hasHungDisk, onCutOff } = this.#replica;
+    const wasCutOff = this.#leaderlessTicks >= maxLeaderlessTicks;
+    this.#leaderlessTicks = hasLeader() ? 0 : this.#leaderlessTicks + (hasHungDisk?.() ? maxLeaderlessTicks : 1);
     // A partitioned node receives no changes, so its clients should try another node.
     const isCutOff = this.#leaderlessTicks >= maxLeaderlessTicks;
-    if (this.#leaderlessTicks === maxLeaderlessTicks) this.#replica.onCutOff();
+    if (isCutOff && !wasCutOff) onCutOff();
     for (const watch of this.#openWatches)
       if (isCutOff) watch.fail(new DcacheError('no-leader', 'this node has lost its leader; try another node'));
       else watch.wake();

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seedCount } from '@dcache/testing';
+import { isFullRun, seedCount } from '@dcache/testing';
 import { apart } from '#test/runs.js';
 import { type Case, enumerate } from './choices.js';
 
@@ -52,7 +52,13 @@ for (const episode of ['separate backups', 'return after a takeover'])
       });
   });
 
-for (const fault of ['full log', 'full volume', 'slow', 'hung'])
+for (const fault of [
+  'full log',
+  'full volume',
+  'slow',
+  'hung',
+  ...(isFullRun ? ['slow and busy', 'slow machine'] : []),
+])
   test(`the health signals agree with real requests for the disk fault "${fault}"`, async () => {
     let seed = 0;
     const play = async (given: Case) => {
@@ -66,3 +72,18 @@ for (const fault of ['full log', 'full volume', 'slow', 'hung'])
     };
     for (let left = seedCount(10, 1); left > 0; left--) await enumerate(play, { fault });
   });
+
+test('a server that cannot serve sends its clients away if, and only if, other nodes can', async () => {
+  let seed = 0;
+  const varied = isFullRun ? ['fault', 'kind', 'role', 'size'] : ['fault'];
+  const play = async (given: Case) => {
+    const { violation, choices } = await apart('simulateFailover', {
+      seed: ++seed,
+      episode: 'failed node',
+      case: given,
+    });
+    assert.equal(violation, undefined, `${violation?.message}; seed ${seed} of ${JSON.stringify(given)}`);
+    return choices.filter(({ name }) => varied.includes(name));
+  };
+  for (let left = seedCount(2, 1); left > 0; left--) await enumerate(play, isFullRun ? {} : { kind: 'server' });
+});

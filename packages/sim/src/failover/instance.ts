@@ -49,6 +49,8 @@ export interface InstanceOptions {
   /** It keeps its log in memory, also on a site with disks. */
   readonly lacksVolume?: boolean;
   readonly expect?: number;
+  /** It returns errors during an outage as a server does, instead of holding its clients. */
+  readonly isServer?: boolean;
   /** Default: it has the backup location of the site. */
   readonly backup?: 'none' | 'separate' | undefined;
   readonly wallAheadMs?: number;
@@ -229,7 +231,7 @@ export class Instance implements BucketUser {
         yieldsToOlderCluster: true,
         backup: {
           usesDiscovery,
-          holdsClients: true,
+          holdsClients: !this.#options.isServer,
           onWritesLost: () => world.toldOfLoss(),
           onFinalUploadFailed: () => world.toldOfLoss(),
           onHandedOver: () => world.count('stood by'),

@@ -10,6 +10,7 @@ import { type Case, type Choice, Choices } from './choices.js';
 import { withDiscovery } from './discovery-episodes.js';
 import { diskFaults } from './disk-faults.js';
 import { type Episode, type Loss, ordinary, special, storm } from './episodes.js';
+import { clientsOfFailedNode } from './failed-node.js';
 import { healthyAfterDeployments, promisedTolerance } from './fault-tolerance.js';
 import { type Instance, takeoverMs } from './instance.js';
 import { leaseEpisodes } from './lease-episodes.js';
@@ -42,6 +43,7 @@ export const episodes: Readonly<Record<string, Episode>> = {
 /** These start their own instances, and have their own checks. */
 export const stories: Readonly<Record<string, (site: Site) => Promise<void>>> = {
   'disk faults': diskFaults,
+  'failed node': clientsOfFailedNode,
   promise: promisedTolerance,
   'separate backups': separateBackups,
   'return after a takeover': returnAfterTakeover,
@@ -67,7 +69,7 @@ export function simulateFailover(options: FailoverOptions): Promise<SiteResult> 
     ...(episode in withDiscovery && { network: 'discovery' }),
     ...(episode in staged && { network: 'discovery', maxAgeMs: '0', expect: '1' }),
     ...(episode in stories && { network: 'peers', maxAgeMs: '0' }),
-    ...(episode === 'disk faults' && { disk: 'true' }),
+    ...(['disk faults', 'failed node'].includes(episode) && { disk: 'true' }),
     ...options.case,
   };
   return simulateSite({ ...options, case: given }, stories[episode] ?? ((site) => live(site, options.episode)));

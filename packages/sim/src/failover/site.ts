@@ -204,6 +204,14 @@ export class Site implements World {
     return one.side === other.side || one.gossipsAcross || other.gossipsAcross;
   }
 
+  /** Writes 100 keys a second for this long, without waiting for the replies. */
+  async keepWriting(instance: Instance, ms: number): Promise<void> {
+    for (let leftMs = ms; leftMs > 0; leftMs -= 10) {
+      void this.write(instance);
+      await this.sleep(10);
+    }
+  }
+
   /** Writes a new key. Never rejects. */
   async write(instance: Instance, bytes = 1): Promise<void> {
     const { node, process, history } = instance;

@@ -148,6 +148,11 @@ export class Connections {
   }
 
   /** Whether two nodes have a connection. It may be cut without their knowledge. */
+  /** Whether packets are lost in either direction. */
+  isCut(a: NodeId, b: NodeId): boolean {
+    return this.#cut.has(`${a}>${b}`) || this.#cut.has(`${b}>${a}`);
+  }
+
   isOpen(a: NodeId, b: NodeId): boolean {
     return this.#connections.has(pair(a, b));
   }

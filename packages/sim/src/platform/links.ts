@@ -76,6 +76,7 @@ export function linksOf(
     sendFrame,
     sendInOrder: sendFrame,
     ensureConnected: (peer) => open?.connections.isOpen(open.id, peer) ?? false,
+    probeHost: async (peer) => !open?.connections.isCut(open.id, peer),
     featureOf: (peer) => features.get(peer),
     accept: () => {},
   };

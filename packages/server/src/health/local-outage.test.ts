@@ -1,0 +1,55 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { turn } from '@dcache/testing';
+import { LocalOutage } from './local-outage.js';
+
+type Voter = 'leaderless' | 'serving' | 'stopped' | 'unreachable';
+
+/** Node 1 has no leader. The other voters have the IDs from 2. */
+function leaderless(others: Voter[], isLearner = false) {
+  const ids = others.map((_, at) => at + 2);
+  const status = { id: 1, leader: undefined, confState: { voters: isLearner ? ids : [1, ...ids] } };
+  const responds = (id: number): boolean => ['leaderless', 'serving'].includes(others[id - 2]!);
+  const outage = new LocalOutage({
+    status: () => status as never,
+    health: { checkStuckAlone: () => false },
+    survey: (asked) => new Map(asked.filter(responds).map((id) => [id, { hasLeader: others[id - 2] === 'serving' }])),
+    probeHost: async (id) => others[id - 2] !== 'unreachable',
+  });
+  return async (): Promise<boolean> => {
+    outage.poll();
+    await turn();
+    return outage.poll();
+  };
+}
+
+test('an outage is local if another voter has a leader, or a majority is behind a partition', async () => {
+  const cases: [Voter[], boolean][] = [
+    [['unreachable', 'serving'], true],
+    [['unreachable', 'unreachable'], true],
+    [['leaderless', 'unreachable', 'unreachable', 'unreachable'], true],
+    [['leaderless', 'leaderless'], false],
+    [['stopped', 'stopped'], false],
+    [['stopped', 'unreachable'], false],
+    [['leaderless', 'stopped', 'unreachable', 'unreachable'], false],
+    [['leaderless', 'unreachable', 'unreachable'], false],
+    [['unreachable'], false],
+    [[], false],
+  ];
+  for (const [others, isLocal] of cases) assert.equal(await leaderless(others)(), isLocal, others.join());
+});
+
+test('a learner shares the outage of its voters, unless it is cut off from them', async () => {
+  assert.equal(await leaderless(['leaderless', 'stopped', 'stopped'], true)(), false);
+  assert.equal(await leaderless(['unreachable', 'unreachable', 'unreachable'], true)(), true);
+});
+
+test('a voter that responds again no longer counts as unreachable', async () => {
+  for (const later of ['leaderless', 'stopped'] as const) {
+    const others: Voter[] = ['unreachable', 'unreachable'];
+    const isLocal = leaderless(others);
+    assert.equal(await isLocal(), true);
+    others[0] = later;
+    assert.equal(await isLocal(), false, later);
+  }
+});

@@ -1,0 +1,79 @@
+import { RedisClient } from '../platform/redis-client.js';
+import { Violation } from '../violation.js';
+import { DataDirectory } from './data-directory.js';
+import type { Instance } from './instance.js';
+import type { Site } from './site.js';
+
+/** A client is sent away within the first of these times, and no longer after the second. In milliseconds. */
+const dismissedMs = 12_000;
+const settledMs = 45_000;
+const faultMs = 60_000;
+
+type Fault = (victim: Instance, others: readonly Instance[], site: Site) => void;
+
+const hang = ({ folder }: Instance, site: Site): unknown => (folder.hangsUntilMs = site.scheduler.nowMs + faultMs);
+
+/** The other nodes keep serving. */
+const localFaults: Readonly<Record<string, Fault>> = {
+  partition: (victim, _, site) => site.move([victim], site.newId()),
+  'minority partition': (victim, others, site) => site.move([victim, ...others.slice(3)], site.newId()),
+  'hung disk': (victim, _, site) => hang(victim, site),
+};
+
+const sharedFaults: Readonly<Record<string, Fault>> = {
+  'others killed': (_, others) => others.map((other) => other.kill()),
+  'others frozen': (_, others) => others.map(({ process }) => process!.pause(faultMs)),
+  'all disks hung': (victim, others, site) => [victim, ...others].map((one) => hang(one, site)),
+};
+
+/**
+ * A node cannot serve for a minute, and its Redis clients have no other address. A server must close a failing
+ * connection only if other nodes still serve, and only at first. No write may be applied twice.
+ */
+export async function clientsOfFailedNode(site: Site): Promise<void> {
+  const size = site.choose('size', [3, 5]);
+  const isServer = site.choose('kind', ['server', 'embedded']) === 'server';
+  const fault = site.choose('fault', [...Object.keys(localFaults), ...Object.keys(sharedFaults)]);
+  for (let left = size; left > 0; left--) {
+    const folder = new DataDirectory(site.newId(), true);
+    const instance = site.start({ settings: {}, backup: 'none', folder, isServer });
+    await site.until('the new instance is ready', 30_000, () => instance.isReady);
+  }
+  await site.sleep(2_000);
+  const victim = site.running[site.choose('role', ['leader', 'follower']) === 'leader' ? 0 : 1]!;
+  const others = site.running.filter((one) => one !== victim);
+  const connect = (): RedisClient =>
+    new RedisClient(site.scheduler, { process: victim.process!, node: victim.server! }, 'ioredis');
+  const [busy, idle] = [connect(), connect()];
+  const fail = (message: string): never => {
+    throw new Violation('liveness', message);
+  };
+  let [turn, pending] = [0, 0];
+  const sendFor = async (ms: number): Promise<void> => {
+    for (let left = ms / 250; left > 0; left--, turn++) {
+      pending++;
+      void busy.send(turn % 2 === 0 ? ['INCR', `n${turn}`] : ['GET', 'n0']).then(() => pending--);
+      await site.sleep(250);
+    }
+  };
+  await sendFor(1_000);
+  (localFaults[fault] ?? sharedFaults[fault]!)(victim, others, site);
+  // A node with a hung disk falls behind only after it has applied many entries ahead of it.
+  if (fault === 'hung disk') void site.keepWriting(others[0]!, 3_000);
+  await sendFor(dismissedMs);
+  const mustDismiss = isServer && fault in localFaults;
+  if (mustDismiss && busy.disconnects === 0) fail('a node that cannot serve keeps a failing connection');
+  await sendFor(settledMs - dismissedMs);
+  const { disconnects } = busy;
+  await sendFor(faultMs - settledMs);
+  if (busy.disconnects > disconnects) fail('a node keeps disconnecting a client that has no other node');
+  if (!mustDismiss && disconnects > 0) fail('a connection was closed although its client had no better node');
+  if (idle.disconnects > 0) fail('an idle connection was closed');
+
+  site.move(site.running, 0);
+  for (const other of others) if (!other.process) other.start();
+  await site.until('the node serves again', 60_000, () => victim.isReady && pending === 0);
+  const [counts] = await idle.send(['MGET', ...Array.from({ length: turn }, (_, at) => `n${at}`)]);
+  if (!Array.isArray(counts)) return fail(`the last read has failed: ${String(counts)}`);
+  if (counts.some((count) => Number(String(count)) > 1)) fail('a write was applied twice');
+}
