@@ -41,3 +41,21 @@ test('a lost member replaces the periodic attempt, so no timer outlives the sear
   seeker.stop();
   assert.equal(clock.pendingTimers, 0);
 });
+
+test('a name is not reached while only some of its endpoints respond', async () => {
+  const reached: string[] = [];
+  const seeker = new Seeker({
+    addresses: ['self', 'all'],
+    resolve: async (address) => (address === 'self' ? ['10.0.0.1:1'] : ['10.0.0.1:1', '10.0.0.2:1']),
+    join: () => Promise.reject(new Error('connection refused')),
+    isSelf: (endpoint) => endpoint === '10.0.0.1:1',
+    isMember: () => false,
+    onReached: (address) => reached.push(address),
+    onStop: () => {},
+    clock: new HandClock(),
+    random: systemRandom,
+  });
+  await seeker.start();
+  seeker.stop();
+  assert.deepEqual(reached, ['self']);
+});
