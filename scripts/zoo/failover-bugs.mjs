@@ -104,6 +104,14 @@ export const failoverBugs = [
     edits: [['failedAtMs > this.#lastServedAtMs', 'true']],
   },
   {
+    name: 'embedded-node-gives-up-early',
+    story: 'a short stall of the disk fails the commands of an application that has no other node',
+    episode: 'failed node',
+    case: { size: '3', kind: 'embedded', fault: 'hung disk', role: 'follower' },
+    file: 'server/dist/group/group.js',
+    edits: [['!options.outage && this.health.node.hasHungDisk', 'this.health.node.hasHungDisk']],
+  },
+  {
     name: 'closes-connections-forever',
     story: 'a client with one address is disconnected for the whole outage',
     episode: 'failed node',

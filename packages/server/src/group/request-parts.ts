@@ -41,7 +41,7 @@ interface RequestHooks {
   readonly nameOf: (id: number) => string | undefined;
   /** Returns why this node cannot serve reads although it has a leader, or undefined if it can. */
   readonly whyStuck: () => string | undefined;
-  readonly hasHungDisk: () => boolean;
+  readonly failsReadsEarly: () => boolean;
   readonly leaseTable: LeaseTable;
   /** Returns whether requests should keep waiting for a leader, or undefined to use their timeout. */
   readonly keepsWaiting: () => boolean | undefined;
@@ -52,7 +52,7 @@ export function createRequestParts(
   options: PartOptions,
   state: StateParts,
   links: Links,
-  { nameOf, leaseTable, keepsWaiting, whyStuck, hasHungDisk }: RequestHooks,
+  { nameOf, leaseTable, keepsWaiting, whyStuck, failsReadsEarly }: RequestHooks,
 ): RequestParts {
   const { settings, localNode, clock } = options;
   const { requestTimeoutMs, readConsistency } = settings;
@@ -113,7 +113,7 @@ export function createRequestParts(
     requestTimeoutMs,
     keepsWaiting,
     whyStuck,
-    hasHungDisk,
+    failsReadsEarly,
     whyNoLeader: () => localNode.noClusterAdvice,
   });
   const runner = new TaskRunner({ link: tasks, groupCommit, log, stateMachine });

@@ -1,4 +1,4 @@
-import { RedisClient } from '../platform/redis-client.js';
+import { type Outcome, RedisClient } from '../platform/redis-client.js';
 import { Violation } from '../violation.js';
 import { DataDirectory } from './data-directory.js';
 import type { Instance } from './instance.js';
@@ -7,6 +7,8 @@ import type { Site } from './site.js';
 /** A client is sent away within the first of these times, and no longer after the second. In milliseconds. */
 const dismissedMs = 12_000;
 const settledMs = 45_000;
+/** An embedded node waits at least this long for its disk, in milliseconds. */
+const patienceMs = 7_000;
 const faultMs = 60_000;
 
 type Fault = (victim: Instance, others: readonly Instance[], site: Site) => void;
@@ -39,7 +41,8 @@ export async function clientsOfFailedNode(site: Site): Promise<void> {
     const instance = site.start({ settings: {}, backup: 'none', folder, isServer });
     await site.until('the new instance is ready', 30_000, () => instance.isReady);
   }
-  await site.sleep(2_000);
+  // An embedded node is more patient for a while after each change of its leader.
+  await site.sleep(10_000);
   const victim = site.running[site.choose('role', ['leader', 'follower']) === 'leader' ? 0 : 1]!;
   const others = site.running.filter((one) => one !== victim);
   const connect = (): RedisClient =>
@@ -49,20 +52,28 @@ export async function clientsOfFailedNode(site: Site): Promise<void> {
     throw new Violation('liveness', message);
   };
   let [turn, pending] = [0, 0];
+  let firstErrorMs = Number.POSITIVE_INFINITY;
+  const onReply = ([reply]: Outcome): void => {
+    pending--;
+    if (reply instanceof Error) firstErrorMs = Math.min(firstErrorMs, site.scheduler.nowMs);
+  };
   const sendFor = async (ms: number): Promise<void> => {
     for (let left = ms / 250; left > 0; left--, turn++) {
       pending++;
-      void busy.send(turn % 2 === 0 ? ['INCR', `n${turn}`] : ['GET', 'n0']).then(() => pending--);
+      void busy.send(turn % 2 === 0 ? ['INCR', `n${turn}`] : ['GET', 'n0']).then(onReply);
       await site.sleep(250);
     }
   };
   await sendFor(1_000);
+  const faultAtMs = site.scheduler.nowMs;
   (localFaults[fault] ?? sharedFaults[fault]!)(victim, others, site);
   // A node with a hung disk falls behind only after it has applied many entries ahead of it.
   if (fault === 'hung disk') void site.keepWriting(others[0]!, 3_000);
   await sendFor(dismissedMs);
   const mustDismiss = isServer && fault in localFaults;
   if (mustDismiss && busy.disconnects === 0) fail('a node that cannot serve keeps a failing connection');
+  if (!isServer && fault === 'hung disk' && firstErrorMs < faultAtMs + patienceMs)
+    fail('an embedded node fails commands during a short stall of its disk');
   await sendFor(settledMs - dismissedMs);
   const { disconnects } = busy;
   await sendFor(faultMs - settledMs);

@@ -86,4 +86,5 @@ test('a server that cannot serve sends its clients away if, and only if, other n
     return choices.filter(({ name }) => varied.includes(name));
   };
   for (let left = seedCount(2, 1); left > 0; left--) await enumerate(play, isFullRun ? {} : { kind: 'server' });
+  await play({ kind: 'embedded', fault: 'hung disk', role: 'follower' });
 });
