@@ -66,13 +66,14 @@ try {
   // Both versions run concurrently, so that other load on the machine affects them equally.
   const runBoth = (rate) => Promise.all(sides.map((side) => run(side, rate)));
   await runBoth();
-  const [capacity] = await runBoth();
-  console.log(`the base serves ${capacity} calls a second; sending ${2 * capacity}`);
+  let [capacity] = await runBoth();
   const ratios = [];
   while (ratios.length < Number(options.rounds)) {
     const [before, after] = await runBoth(2 * capacity);
-    console.log(`completed calls a second: ${before} → ${after}`);
-    ratios.push(after / before);
+    console.log(`of ${2 * capacity} calls a second, completed: ${before} → ${after}`);
+    // If the capacity was measured too low, the round was no overload and does not count.
+    if (before > 1.25 * capacity) capacity = before;
+    else ratios.push(after / before);
   }
   console.log(`median ratio: ${median(ratios).toFixed(2)}`);
   process.exitCode = median(ratios) >= 0.95 ? 0 : 1;
