@@ -76,6 +76,13 @@ export const clientBugs = [
     edits: [['after.progress !== before.progress', 'false']],
   },
   {
+    name: 'ignores-the-queue',
+    story: 'a server with a long queue loses its calls, although it keeps replying',
+    episode: 'a growing queue',
+    file: detector,
+    edits: [['2 * activity.replyMs', '0']],
+  },
+  {
     name: 'probes-for-every-call',
     story: 'each call to a distant cluster causes three probes',
     episode: 'a distant cluster',

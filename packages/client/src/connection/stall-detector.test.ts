@@ -4,7 +4,7 @@ import { HandClock, turn } from '@dcache/testing';
 import { type Activity, type ProbeResult, StallDetector, type WatchedServer } from './stall-detector.js';
 
 class FakeServer implements WatchedServer {
-  state: Activity = { isWaiting: true, uploadMs: 0, replies: 0, progress: 0, receivedBytes: 0 };
+  state: Activity = { isWaiting: true, uploadMs: 0, replyMs: 0, replies: 0, progress: 0, receivedBytes: 0 };
   readonly probes: ((result: ProbeResult) => void)[] = [];
   /** If set, probes end immediately. */
   result: ProbeResult | undefined;
@@ -94,6 +94,20 @@ test('an overloaded server keeps its calls while it completes some, even if its 
   assert.equal(suspect.probes.length, 1);
   await pass(1_000, () => suspect.add('progress'));
   assert.deepEqual([suspect.moves, suspect.probes.length], [0, 1]);
+});
+
+test('a server whose last reply was slow gets twice that time for its probe, but at most a second', async () => {
+  for (const [replyMs, extraMs] of [
+    [400, 800],
+    [5_000, 1_000],
+  ] as const) {
+    const { suspect, pass } = start('ok');
+    suspect.state = { ...suspect.state, replyMs };
+    await pass(200 + extraMs);
+    assert.equal(suspect.moves, 0);
+    await pass(50);
+    assert.equal(suspect.moves, 1);
+  }
 });
 
 test('a large response counts as progress, but replies that need no leader do not', async () => {

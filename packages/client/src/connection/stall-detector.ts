@@ -6,6 +6,8 @@ export interface Activity {
   readonly isWaiting: boolean;
   /** The time that the oldest waiting request may need to reach the server. */
   readonly uploadMs: number;
+  /** How long the last reply took. */
+  readonly replyMs: number;
   /** The number of replies. */
   readonly replies: number;
   /** The number of replies that show that the waiting calls can complete too. */
@@ -30,6 +32,8 @@ const minPatience = 2;
 const maxPatience = 16;
 /** After another server has replied to its probe, the suspect has its patience again, but at most this many checks. */
 const maxGraceChecks = 6;
+/** The probe of an overloaded server is queued, so it also gets twice the time of the last reply, up to this limit. */
+const maxQueueMs = 1_000;
 /** A server's patience is halved after this many replies without a probe. */
 const repliesToRelax = 100;
 /** A message that arrives at this rate counts as progress. */
@@ -121,7 +125,8 @@ export class StallDetector<Server extends WatchedServer> {
       if (++state.silentChecks >= state.patience + Math.floor(activity.uploadMs / checkIntervalMs))
         this.#compare(server, state);
     } else if (comparison.checksBehind !== undefined) {
-      if (++comparison.checksBehind <= Math.min(state.patience, maxGraceChecks)) return;
+      const queueChecks = Math.floor(Math.min(2 * activity.replyMs, maxQueueMs) / checkIntervalMs);
+      if (++comparison.checksBehind <= Math.min(state.patience, maxGraceChecks) + queueChecks) return;
       state.comparison = undefined;
       state.silentChecks = 0;
       server.moveCalls();

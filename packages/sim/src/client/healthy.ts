@@ -87,6 +87,21 @@ export async function overload(world: World): Promise<void> {
   checkAtMost('requests', cluster.callCount, 1.05 * application.calls.length);
 }
 
+/** Other clients make one follower's queue longer and longer. Its calls stay, because it keeps replying. */
+export async function growingQueue(world: World): Promise<void> {
+  const { scheduler, cluster, application } = world;
+  const node = cluster.nodes.find((one) => one !== cluster.leader)!;
+  await world.warmUp();
+  for (let waitMs = scheduler.between(20, 40); waitMs < 1_800; ) {
+    const { callCount } = node;
+    node.freeAtMs = scheduler.nowMs + waitMs;
+    await world.finish(application.read('first'));
+    if (node.callCount > callCount) waitMs *= 1.3;
+    checkAtMost('requests', cluster.callCount, application.calls.length);
+  }
+  application.checkCalls(timeoutMs);
+}
+
 /** All disks are slow, or all nodes freeze together. */
 export async function sharedFault(world: World): Promise<void> {
   const { scheduler, cluster, application } = world;

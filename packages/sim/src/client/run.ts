@@ -7,6 +7,7 @@ import { badNode, cutOff, idleSession, largeWrites, lateCopies, writesOnly } fro
 import {
   distant,
   distantFollower,
+  growingQueue,
   narrowLink,
   overload,
   pausedApplication,
@@ -27,6 +28,7 @@ export const clientEpisodes: Readonly<Record<string, (world: World) => Promise<v
   'a narrow link': narrowLink,
   'a link that becomes slow': slowedLink,
   'an overload': overload,
+  'a growing queue': growingQueue,
   'a shared fault': sharedFault,
   'a paused application': pausedApplication,
 };
