@@ -192,11 +192,11 @@ async function runAll(tests) {
   const among = (...wantedKinds) => tests.filter(({ kind }) => wantedKinds.includes(kind));
   const others = among('fast', 'medium', 'long');
   const kinds = [
-    // The fast tests spend half of their time waiting, and the others a third.
+    // Tests spend half of their time waiting. In the full run, the long tests send their load without pauses.
     {
       title: 'general tests',
       tests: others,
-      atOnce: Math.floor((among('long').length === 0 ? 2 : 1.5) * processors),
+      atOnce: Math.floor((among('long').length > 0 && process.env.FULL_TESTS === '1' ? 1.5 : 2) * processors),
     },
     { title: 'waiting tests', tests: among('waiting'), atOnce: processors >> 1 },
     { title: 'computing tests', tests: among('computing'), atOnce: processors, hasLowPriority: true },

@@ -76,16 +76,16 @@ const tests = [
   'fake-timers',
   'accelerate',
   'delayed-job',
-  'tutorial',
   'getting-started',
-  ...(isQuick ? [] : ['aging', 'production', 'application']),
+  ...(isQuick ? [] : ['tutorial', 'aging', 'production', 'application']),
 ];
 const platformRuns = isQuick
-  ? [['deployment', 'new-killed']]
+  ? [['deployment']]
   : [[], ['--disks', '--client', 'redis'], ['--disks', '--megabytes', '200', 'deployment', 'old-killed']];
-if (spawnSync('unshare', [...ownNetwork, 'ip', 'link', 'add', 'hub', 'type', 'bridge']).status === 0)
-  platformRuns.push(['--hosts', 'partition']);
-else console.log('the scenario partition needs network namespaces, and does not run');
+const hasNamespaces = () =>
+  spawnSync('unshare', [...ownNetwork, 'ip', 'link', 'add', 'hub', 'type', 'bridge']).status === 0;
+if (!isQuick && hasNamespaces()) platformRuns.push(['--hosts', 'partition']);
+else if (!isQuick) console.log('the scenario partition needs network namespaces, and does not run');
 
 // Otherwise the tests would report to the test that runs this script.
 delete process.env.NODE_TEST_CONTEXT;

@@ -1,7 +1,7 @@
 // Runs tests with the oldest supported, the recommended and the newest release of Node.js: `npm run test:versions -- mux grpc client`.
 // `--all` takes the oldest and the newest supported release of each major version.
 // Without arguments, it tests the packages that depend most on Node.js. The releases come from npm.
-// `--quick` runs on Node.js 24 only the tests that need I/O threads, and leaves out the client.
+// `--quick` runs on Node.js 24 only the tests that need I/O threads, on 26 only `mux` and `grpc`, and otherwise only `mux`.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
@@ -21,7 +21,7 @@ const withThreads = [
 
 function testsOf(version) {
   if (given.length > 0) return given;
-  if (process.argv.includes('--quick')) return version === '24' ? withThreads : ['mux', 'grpc'];
+  if (process.argv.includes('--quick')) return { 24: withThreads, 26: ['mux', 'grpc'] }[version] ?? ['mux'];
   return ['mux', 'grpc', 'client', 'embedded', ...withThreads];
 }
 

@@ -3,7 +3,7 @@
 //
 //   --seeds N     maximum number of seeds per bug (default 1000); a bug that needs more has escaped
 //   --only NAME   test only this bug; may be repeated
-//   --quick       test only the bugs that are found fastest
+//   --quick       test only a few bugs that are found fast
 //   --commands    test only the bugs of Redis commands, which `npm run fuzz:commands` must find
 //   --check       only check that the changes still fit the code, and that the named tests exist
 //   --jobs N      number of parallel runs (default: one per processor)
@@ -43,20 +43,14 @@ const bugs = [
   ...commandBugs,
   ...testBugs,
 ];
-/** These bugs are found within a few seeds. */
+/** Bugs in different areas that are found within a few seeds. */
 const quick = new Set([
-  ...['commits-past-what-it-was-sent', 'votes-for-any-log', 'votes-twice', 'counts-old-terms'],
-  ...['follows-an-old-leader', 'leader-counts-itself-at-once', 'snapshot-forgets-the-sessions'],
-  ...['message-overtakes-a-write', 'takes-the-leaders-word'],
-  ...['each-term-has-a-new-lease', 'invites-a-repetition', 'closes-under-a-watch'],
-  ...[
-    'busy-leader-counts-the-dead',
-    'announcement-outlasts-its-work',
-    'counts-a-change-twice',
-    'compacts-between-slices',
-  ],
-  ...['moves-to-database-zero', 'moves-to-resp2', 'trusts-the-log-of-one-of-two'],
-  ...['commits-without-a-holder', 'counts-no-keys', 'task-returns-its-arguments'],
+  'votes-twice',
+  'leader-counts-itself-at-once',
+  'snapshot-forgets-the-sessions',
+  'message-overtakes-a-write',
+  'each-term-has-a-new-lease',
+  'counts-no-keys',
 ]);
 /** A bug can cause an endless loop. A seed that takes longer than this counts as such; in milliseconds. */
 const longestSeedMs = 120_000;

@@ -195,7 +195,9 @@ test('every code sample of the manual compiles and runs with the package', async
   await runSamples(app, await compileSamples(app));
 });
 
-test('the types compile with the types of the newest Node.js, without skipLibCheck', async () => {
+test('the types compile with the types of the newest Node.js, without skipLibCheck', {
+  skip: onlyInFullRun,
+}, async () => {
   const app = await application(tarball, '@types/node@26');
   await writeFile(
     join(app, 'a.mts'),
@@ -318,7 +320,7 @@ test('a file that was deleted since the last packing is not packed again', { ski
   assert.equal(await bundled(), false);
 });
 
-test('the contents of the tarball match its manifest for all kinds of imports', async () => {
+test('the contents of the tarball match its manifest for all kinds of imports', { skip: onlyInFullRun }, async () => {
   const bin = (name: string): string => join(root, 'node_modules', '.bin', name);
   const installed = join(app, 'node_modules', 'dcache');
   const pages = (await readdir(installed, { recursive: true })).filter((file) => /^(?!node_modules).*\.md$/.test(file));

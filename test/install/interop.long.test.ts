@@ -23,12 +23,12 @@ test('the server for tests passes the tests of ioredis and Keyv', { skip: onlyIn
   passes('interop-clients.mjs'),
 );
 
-test('programs for Redis run on a cluster', () => passes('interop-programs.mjs'));
+test('programs for Redis run on a cluster', { skip: onlyInFullRun }, () => passes('interop-programs.mjs'));
 
 test('an application with an embedded Redis grows, restarts and shrinks without a loss', () =>
   passes('interop-embedded.mjs'));
 
-test('the recipes run with the installed package', () => passes('interop-recipes.mjs'));
+test('the recipes run with the installed package', { skip: onlyInFullRun }, () => passes('interop-recipes.mjs'));
 
 test(
   'several workers of Next.js build an app, and two servers share what they render, fetch and resize',

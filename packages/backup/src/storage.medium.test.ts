@@ -6,7 +6,16 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { fromUtf8, utf8 } from '@dcache/base';
-import { FakeS3, HandClock, type S3Fault, type S3Server, s3Env, startRealS3, turn } from '@dcache/testing';
+import {
+  FakeS3,
+  HandClock,
+  onlyInFullRun,
+  type S3Fault,
+  type S3Server,
+  s3Env,
+  startRealS3,
+  turn,
+} from '@dcache/testing';
 import { Archive } from './archive.js';
 import { cachedCredentials } from './credentials.js';
 import { openStorage } from './open-storage.js';
@@ -49,7 +58,9 @@ const servers = {
 };
 
 for (const [name, { start, skip }] of Object.entries(servers))
-  test(`${name} stores, lists and deletes objects, and lets one of many create a name`, { skip }, async (t) => {
+  test(`${name} stores, lists and deletes objects, and lets one of many create a name`, {
+    skip: (name === 'SeaweedFS' && onlyInFullRun) || skip,
+  }, async (t) => {
     const server = await started(t, start());
     const storage = open(server.url('a=b@c'));
     assert.equal(await storage.get('log/1'), undefined);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { eventually, FakeS3 } from '@dcache/testing';
+import { eventually, FakeS3, onlyInFullRun } from '@dcache/testing';
 import { Application } from '#test/application.js';
 
 test('an embedded node takes credentials from a function, reports its backup, and uploads the rest at a signal', async (t) => {
@@ -22,7 +22,9 @@ test('an embedded node takes credentials from a function, reports its backup, an
   assert.equal(await new Application(t, options, '', given).call('DBSIZE'), 3);
 });
 
-test('an instance resumes after its successor was killed, tells its application, and accelerates its client again', async (t) => {
+test('an instance resumes after its successor was killed, tells its application, and accelerates its client again', {
+  skip: onlyInFullRun,
+}, async (t) => {
   const s3 = await FakeS3.start();
   t.after(() => s3.stop());
   const options = { backup: s3.url('p'), backupIntervalMs: 100, backupTakeoverMs: 2_000 };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
-import { eventually, freePort, temporaryDirectory } from '@dcache/testing';
+import { eventually, freePort, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { Application } from '#test/application.js';
 
 const secret = 'a-secret-of-all-instances';
@@ -67,7 +67,7 @@ describe('deployments', { concurrency: 2 }, () => {
       'SIGTERM',
     ],
   };
-  test('an instance leaves if its own handler ends the process', async (t) => {
+  test('an instance leaves if its own handler ends the process', { skip: onlyInFullRun }, async (t) => {
     const peers = [await newAddress()];
     const first = new Application(t, { listen: peers[0] });
     await first.ready();
@@ -92,7 +92,9 @@ describe('deployments', { concurrency: 2 }, () => {
     assert.equal(await one.call('SET', 'key', '1'), 'OK');
   });
 
-  test('when the replacement of a killed instance is ready, the cluster survives the next kill', async (t) => {
+  test('when the replacement of a killed instance is ready, the cluster survives the next kill', {
+    skip: onlyInFullRun,
+  }, async (t) => {
     const { all, add, servesAt } = await startCluster(t);
     await all[0].signal('SIGKILL');
     const replacement = await add();
@@ -100,7 +102,9 @@ describe('deployments', { concurrency: 2 }, () => {
     await servesAt(replacement);
   });
 
-  test('after a kill, a rolling deployment and a shrinking, the last instance serves', async (t) => {
+  test('after a kill, a rolling deployment and a shrinking, the last instance serves', {
+    skip: onlyInFullRun,
+  }, async (t) => {
     const { all, add, servesAt } = await startCluster(t);
     await all[0].signal('SIGKILL');
     const next: Application[] = [];
@@ -112,7 +116,9 @@ describe('deployments', { concurrency: 2 }, () => {
     await servesAt(next[0]!);
   });
 
-  test('an instance that stops right after the kill of another one leaves the third one a majority', async (t) => {
+  test('an instance that stops right after the kill of another one leaves the third one a majority', {
+    skip: onlyInFullRun,
+  }, async (t) => {
     const { all, servesAt } = await startCluster(t);
     await all[0].signal('SIGKILL');
     await all[1].stop();
@@ -120,7 +126,9 @@ describe('deployments', { concurrency: 2 }, () => {
   });
 
   // A node with a disk does not announce a leave, so its gossip ends at once.
-  test('a younger cluster stops although only one of its instances has seen the older one', async (t) => {
+  test('a younger cluster stops although only one of its instances has seen the older one', {
+    skip: onlyInFullRun,
+  }, async (t) => {
     const { older, younger, bridge } = await startTwoClusters(t, true);
     // The new instance joins the younger cluster, because the older one responds late.
     for (const one of older.all) one.send('SIGSTOP');
@@ -137,7 +145,9 @@ describe('deployments', { concurrency: 2 }, () => {
   for (const isDurable of [false, true]) {
     const where = isDurable ? 'on disk' : 'in memory';
 
-    test(`when two clusters ${where} meet, the younger one stops with an error`, async (t) => {
+    test(`when two clusters ${where} meet, the younger one stops with an error`, {
+      skip: !isDurable && onlyInFullRun,
+    }, async (t) => {
       const { older, younger, bridge } = await startTwoClusters(t, isDurable);
       older.start(bridge, 0);
       for (const one of younger.all) {
@@ -154,7 +164,9 @@ describe('deployments', { concurrency: 2 }, () => {
       assert.match(again.output, /^error superseded dataDir/m);
     });
 
-    test(`after a majority ${where} is gone, one command lets the last instance continue`, async (t) => {
+    test(`after a majority ${where} is gone, one command lets the last instance continue`, {
+      skip: isDurable && onlyInFullRun,
+    }, async (t) => {
       const { all, add, servesAt } = await startCluster(t, { isDurable });
       const forceQuorum = (): Promise<unknown> => all[2].call('CLUSTER', 'FAILOVER', 'TAKEOVER');
       await assert.rejects(forceQuorum(), /has a leader/);

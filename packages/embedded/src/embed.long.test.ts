@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { inspect, promisify } from 'node:util';
 import { silentLogger } from '@dcache/base';
-import { embeddedModule, eventually, freePort, temporaryDirectory } from '@dcache/testing';
+import { embeddedModule, eventually, freePort, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { embedRedis } from '#test/embedded.js';
 import type { EmbeddedOptions, EmbeddedRedis } from './index.js';
@@ -98,7 +98,9 @@ test('users of one folder share a node, and the next one takes it over', async (
   assert.equal(await second.client.get('session'), 'kept');
 });
 
-test('workers of node:cluster share their data without settings, also through a reload and a kill', async () => {
+test('workers of node:cluster share their data without settings, also through a reload and a kill', {
+  skip: onlyInFullRun,
+}, async () => {
   const program = join(folders, 'workers.mjs');
   writeFileSync(
     program,
@@ -180,7 +182,9 @@ async function startWithFolders(t: TestContext, name: string, count: number) {
 }
 
 for (const fault of ['kill', 'freeze'] as const)
-  test(`after a ${fault} of one of three instances, another one stays a member and can restart`, async (t) => {
+  test(`after a ${fault} of one of three instances, another one stays a member and can restart`, {
+    skip: fault === 'freeze' && onlyInFullRun,
+  }, async (t) => {
     const { last, warnings, startAt, stopAt } = await startWithFolders(t, fault, 3);
     await last[fault]();
     await stopAt(1);
@@ -188,14 +192,16 @@ for (const fault of ['kill', 'freeze'] as const)
     assert.equal(await (await startAt(1)).client.get('job'), '1');
   });
 
-test('while one of four instances is down, two others can restart together', async (t) => {
+test('while one of four instances is down, two others can restart together', { skip: onlyInFullRun }, async (t) => {
   const { last, startAt, stopAt } = await startWithFolders(t, 'together', 4);
   await last.kill();
   await Promise.all([1, 2].map(stopAt));
   for (const { client } of await Promise.all([1, 2].map(startAt))) assert.equal(await client.get('job'), '1');
 });
 
-test('the last instance serves alone after the others have stopped, although it crashes before and after that', async (t) => {
+test('the last instance serves alone after the others have stopped, although it crashes before and after that', {
+  skip: onlyInFullRun,
+}, async (t) => {
   const { last, stopAt, startLast } = await startWithFolders(t, 'last', 3);
   await last.kill();
   // It has another stream port now, which the log may not have yet.

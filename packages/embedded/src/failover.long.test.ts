@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import { clientBin, eventually, freePort, temporaryDirectory } from '@dcache/testing';
+import { clientBin, eventually, freePort, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { Application } from '#test/application.js';
 
@@ -38,7 +38,9 @@ async function startLearner(
 }
 
 for (const role of ['leader', 'follower'])
-  test(`two instances that start together find each other, and one serves on when the ${role} is killed`, async (t) => {
+  test(`two instances that start together find each other, and one serves on when the ${role} is killed`, {
+    skip: role === 'follower' && onlyInFullRun,
+  }, async (t) => {
     const options = discovered();
     const both = [1, 2].map(() => new Application(t, { ...options, dataDir: newDirectory() }, reportsLoss));
     await Promise.all(both.map((one) => one.call('INCR', 'n')));
@@ -51,7 +53,9 @@ for (const role of ['leader', 'follower'])
     assert.doesNotMatch(killed.output + survivor.output, /requests a handover|fail(s|ing)? over|data-lost/);
   });
 
-test('when the only voter is killed, commands wait on their connections, and a watched transaction fails', async (t) => {
+test('when the only voter is killed, commands wait on their connections, and a watched transaction fails', {
+  skip: onlyInFullRun,
+}, async (t) => {
   const options = { ...discovered(), backupTakeoverMs: 3_000 };
   const voter = new Application(t, { ...options, dataDir: newDirectory() });
   await voter.call('SET', 'n', '2');
@@ -90,7 +94,9 @@ test('a voter that was replaced during a pause serves no command from its outdat
 });
 
 for (const count of [1, 2, 3])
-  test(`a script that outlasts the writer's lease runs once, in a cluster of ${count}`, async (t) => {
+  test(`a script that outlasts the writer's lease runs once, in a cluster of ${count}`, {
+    skip: count !== 2 && onlyInFullRun,
+  }, async (t) => {
     const options = {
       backup: newBackup(),
       discovery: 'backup',
@@ -155,7 +161,7 @@ test('a promotion frees the previous store, also in the thread of an accelerated
   await eventually('the old store is freed', () => old.output.includes('store freed'));
 });
 
-test('a promotion frees the previous node, although its connections stay open', async (t) => {
+test('a promotion frees the previous node, although its connections stay open', { skip: onlyInFullRun }, async (t) => {
   const options = { backup: newBackup(), backupIntervalMs: 200, drainMs: 0 };
   const code = `const { countInstances } = await import(${JSON.stringify(import.meta.resolve('#test/count-instances.js'))});
     process.on('SIGALRM', async () => {
@@ -175,7 +181,9 @@ test('a promotion frees the previous node, although its connections stay open', 
 });
 
 for (const count of [2, 3])
-  test(`commands in flight get no error when the leader of ${count} instances is killed`, async (t) => {
+  test(`commands in flight get no error when the leader of ${count} instances is killed`, {
+    skip: count === 3 && onlyInFullRun,
+  }, async (t) => {
     const options = { ...discovered(), backupTakeoverMs: 3_000 };
     const leader = new Application(t, options);
     await leader.ready();
@@ -222,7 +230,9 @@ test('pub/sub commands of a standby succeed, because libraries do not await them
   assert.deepEqual(await Promise.all([subscriber.unsubscribe('news'), subscriber.quit()]), [0, 'OK']);
 });
 
-test('a process without a volume waits for the crashed instance that has one, and its log names the way out', async (t) => {
+test('a process without a volume waits for the crashed instance that has one, and its log names the way out', {
+  skip: onlyInFullRun,
+}, async (t) => {
   const options = { ...discovered(), backupTakeoverMs: 1_000 };
   const crashed = new Application(t, { ...options, dataDir: newDirectory() });
   await crashed.call('SET', 'k', 'v');

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { test } from 'node:test';
-import { eventually, freePort, seedCount, temporaryDirectory } from '@dcache/testing';
+import { eventually, freePort, onlyInFullRun, seedCount, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { Application } from '#test/application.js';
 
@@ -17,7 +17,7 @@ async function persistenceOf(application: Application): Promise<unknown[]> {
 }
 
 /** Each start takes a second. */
-const kills = seedCount(100, 5);
+const kills = seedCount(100, 2);
 
 test(`with everysec, ${kills} kills under load lose no acknowledged write`, async (t) => {
   const options = { dataDir: newFolder(), fsync: 'everysec' } as const;
@@ -56,7 +56,9 @@ test(`with everysec, ${kills} kills under load lose no acknowledged write`, asyn
   }
 });
 
-test('a node reports how it syncs, and uses always while it has a second instance', async (t) => {
+test('a node reports how it syncs, and uses always while it has a second instance', {
+  skip: onlyInFullRun,
+}, async (t) => {
   const inMemory = new Application(t, { fsync: 'everysec' });
   assert.deepEqual(await persistenceOf(inMemory), ['no', 'no', '0']);
   assert.match(inMemory.output, /fsync has no effect.*set dataDir/);

@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { silentLogger } from '@dcache/base';
-import { eventually, freePort, temporaryDirectory } from '@dcache/testing';
+import { eventually, freePort, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import express from 'express';
 import { Redis } from 'ioredis';
 import { Application } from '#test/application.js';
@@ -166,7 +166,9 @@ test('an application cannot serve the web UI without a secret', async (t) => {
   assert.throws(() => plain.redis.nodeHandler('redis'), /path must be .*, got "redis"/);
 });
 
-test('three rolling deployments change the secret of instances in memory, and keep the data', async (t) => {
+test('three rolling deployments change the secret of instances in memory, and keep the data', {
+  skip: onlyInFullRun,
+}, async (t) => {
   const next = 'the-next-secret-of-the-application';
   const peers = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
   const startAt = (at: number, secrets: EmbeddedOptions['secret'], expect: number) =>
@@ -200,7 +202,10 @@ test('a warning on the console has its facts', async (t) => {
   assert.match(lines().at(-1)!, /^dcache: a field \(name=\S*two\S+lines\S* at=\S+\)$/);
 });
 
-test('the wait for another instance prints nothing, unless it is long or in vain', { timeout: 180_000 }, async (t) => {
+test('the wait for another instance prints nothing, unless it is long or in vain', {
+  skip: onlyInFullRun,
+  timeout: 180_000,
+}, async (t) => {
   const realTimeout = setTimeout;
   t.mock.timers.enable({ apis: ['setTimeout'] });
   const printed = t.mock.method(console, 'warn', () => {}).mock;

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import { clientBin, eventually, freePort, temporaryDirectory } from '@dcache/testing';
+import { clientBin, eventually, freePort, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { Application } from '#test/application.js';
 
 const folder = temporaryDirectory('dcache-settings-');
@@ -105,7 +105,7 @@ test('at a start from the backup, only a changed option replaces what CONFIG SET
   );
 });
 
-test('readConsistency sets the level of reads, and an unknown level is refused', async (t) => {
+test('readConsistency sets the level of reads, and an unknown level is refused', { skip: onlyInFullRun }, async (t) => {
   const listen = `127.0.0.1:${await freePort()}`;
   const first = new Application(t, { listen, dataDir: join(folder, 'first'), readConsistency: 'local' });
   await first.call('SET', 'key', 'value');

@@ -9,7 +9,7 @@ import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { silentLogger } from '@dcache/base';
 import { nodeFileSystem } from '@dcache/raft';
-import { clientBin, embeddedModule, eventually, temporaryDirectory } from '@dcache/testing';
+import { clientBin, embeddedModule, eventually, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { embedRedis } from '#test/embedded.js';
 import type { EmbeddedOptions } from './index.js';
@@ -99,7 +99,7 @@ test('a process that does not host the node gets its events', async (t) => {
   );
 });
 
-test('an empty secret and a wait for another process cause warnings', async (t) => {
+test('an empty secret and a wait for another process cause warnings', { skip: onlyInFullRun }, async (t) => {
   const dataDir = newDirectory();
   const release = await nodeFileSystem.lock(dataDir);
   const warnings: string[] = [];

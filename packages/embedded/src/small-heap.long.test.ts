@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { onlyInFullRun } from '@dcache/testing';
 import { Application } from '#test/application.js';
 
-test('requests that would exhaust a small heap fail, and the application keeps running', async (t) => {
+test('requests that would exhaust a small heap fail, and the application keeps running', {
+  skip: onlyInFullRun,
+}, async (t) => {
   const one = new Application(t, { scriptTimeoutMs: 10_000 }, '', '', ['--max-old-space-size=80']);
   for (let part = 0; part < 82; part++) {
     const pairs = Array.from({ length: 2_000 }, (_, at) => [`${part < 60 ? 'a' : 'b'}:${part}:${at}`, '1']);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { fileError, silentLogger, startErrorCodes } from '@dcache/base';
-import { temporaryDirectory } from '@dcache/testing';
+import { onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { Server } from 'dcache/embedding/worker';
 import { embedRedis } from './index.js';
 
@@ -51,7 +51,9 @@ for (const [name, start] of Object.entries(starts))
   });
 
 for (const [name, start] of Object.entries(starts))
-  test(`a damaged or missing file of the log fails the start of ${name} with a remedy`, async () => {
+  test(`a damaged or missing file of the log fails the start of ${name} with a remedy`, {
+    skip: onlyInFullRun,
+  }, async () => {
     const cut = (path: string): void => writeFileSync(path, readFileSync(path).subarray(0, -4));
     for (const [ending, damage] of [
       ['identity.json', cut],
@@ -88,7 +90,7 @@ test('a gossip port that is not allowed fails the start with a remedy', async (t
   });
 });
 
-test('a start that collides with a running node has a code', async () => {
+test('a start that collides with a running node has a code', { skip: onlyInFullRun }, async () => {
   const dataDir = join(root, 'shared');
   await using first = await embed({ dataDir, secret: 'the-first-secret-1234' });
   await assert.rejects(starts.embedRedis({ dataDir, secret: 'the-second-secret-1234' }), { code: 'conflict' });

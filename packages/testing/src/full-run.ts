@@ -3,8 +3,8 @@ import { setTimeout } from 'node:timers/promises';
 /** Whether tests run at their full size: `npm run test:full`. Otherwise they fit into the time of CI. */
 export const isFullRun: boolean = process.env['FULL_TESTS'] === '1';
 
-/** The number of seeds or repetitions: `full` in the full run, and otherwise the first `few`, by default a fifth. */
-export function seedCount(full: number, few: number = Math.ceil(full / 5)): number {
+/** The number of seeds or repetitions: `full` in the full run, and otherwise the first `few`, by default a tenth. */
+export function seedCount(full: number, few: number = Math.ceil(full / 10)): number {
   return isFullRun ? full : few;
 }
 

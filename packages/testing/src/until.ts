@@ -1,8 +1,8 @@
 /** Default time limit for a condition. It is long, because only a failing test uses it up, and a busy machine can need 30 s to start a node. */
 const defaultLimitMs = 120_000;
 
-/** Interval of checks in this process, in milliseconds. */
-const pollIntervalMs = 1;
+/** Minimum and maximum interval of checks in this process, in milliseconds. */
+const pollMs = { min: 1, max: 10 };
 /** Minimum and maximum interval of asynchronous checks, in milliseconds. */
 const askMs = { min: 5, max: 100 };
 
@@ -19,8 +19,8 @@ type Check<Result> = () => Promise<Result | undefined | false> | Result | undefi
  * Waits until `check` returns something other than undefined or false, and returns that. Rejects after `limitMs`
  * (default 120,000) with `what`, a sentence that describes the condition. If `check` throws, rejects at once.
  *
- * Calls a synchronous check every millisecond. An asynchronous one may ask other processes, which need the processor for
- * what the test waits for. So the interval grows to a tenth of the time that has passed, and to 100 ms at most.
+ * Calls a synchronous check every millisecond at first, and every 10 ms after two seconds. An asynchronous one may ask other
+ * processes, which need the processor for what the test waits for. So its interval grows to a tenth of the time that has passed, and to 100 ms at most.
  */
 export async function until<Result extends Met>(
   what: string,
@@ -34,8 +34,8 @@ export async function until<Result extends Met>(
     if (result !== undefined && result !== false) return result;
     const passedMs = performance.now() - startMs;
     if (passedMs > limitMs) throw new Error(`not within ${limitMs} ms: ${what}`);
-    const pauseMs = Math.min(Math.max(askMs.min, passedMs / 10), askMs.max);
-    await new Promise((resolve) => setTimeout(resolve, asked instanceof Promise ? pauseMs : pollIntervalMs));
+    const pauseMs = asked instanceof Promise ? clamp(passedMs / 10, askMs) : clamp(passedMs / 200, pollMs);
+    await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
 }
 
@@ -63,4 +63,8 @@ export async function eventually<Result extends Met>(
     if (last === undefined) throw error;
     throw new Error(`${(error as Error).message} (last error: ${String(last)})`, { cause: last });
   }
+}
+
+function clamp(value: number, { min, max }: { readonly min: number; readonly max: number }): number {
+  return Math.min(Math.max(min, value), max);
 }

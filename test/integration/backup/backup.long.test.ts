@@ -3,7 +3,7 @@ import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { eventually, s3Env, startRealS3 } from '@dcache/testing';
+import { eventually, onlyInFullRun, s3Env, startRealS3 } from '@dcache/testing';
 import { Cluster, clientBin, http, Node, run } from '../support/harness.js';
 import { type BackedNode, Site } from './backed-node.js';
 
@@ -190,7 +190,7 @@ test('INFO shows a failed BGSAVE until the next snapshot, although the backup wo
   await eventually('BGSAVE has succeeded', () => shows('ok'));
 });
 
-test('a leader repeats a failed snapshot without any write', async (t) => {
+test('a leader repeats a failed snapshot without any write', { skip: onlyInFullRun }, async (t) => {
   const site = await Site.open(t);
   const node = await site.start('node');
   await node.saved();
@@ -279,7 +279,9 @@ test('dcache-client lists and checks a backup, and restores the state before a F
   assert.equal(await (await site.start('last', { backup: folder })).redis.hget('user', 'name'), 'Ada');
 });
 
-test('three processes keep their data when two of them are killed, and lose only the last writes when all are', async (t) => {
+test('three processes keep their data when two of them are killed, and lose only the last writes when all are', {
+  skip: onlyInFullRun,
+}, async (t) => {
   const site = await Site.open(t);
   const program = (['MINIO_SERVER', 'SEAWEEDFS_SERVER'] as const).find((name) => process.env[name]);
   const s3 = program && (await startRealS3(program));

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { createHash, randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { eventually, s3Env } from '@dcache/testing';
+import { eventually, onlyInFullRun, s3Env } from '@dcache/testing';
 import { clientBin, run } from '../support/harness.js';
 import { Site } from './backed-node.js';
 
@@ -46,7 +46,9 @@ test('the bucket shows no data, and a wrong or missing key changes nothing', asy
   assert.equal(hasMarker(site), false);
 });
 
-test('encryption is enabled, rotated and disabled, and the latest state then needs only the first key', async (t) => {
+test('encryption is enabled, rotated and disabled, and the latest state then needs only the first key', {
+  skip: onlyInFullRun,
+}, async (t) => {
   const site = await Site.open(t);
   const plain = await site.start('plain');
   await plain.redis.set('k', marker);
@@ -103,7 +105,7 @@ test('a standby that has the new key does not delay it', async (t) => {
   assert.equal((await client(newKey, 'backup-check', site.s3.url('p'))).code, 0);
 });
 
-test('a leader begins to encrypt when the last member without the key has left', async (t) => {
+test('a leader begins to encrypt when the last member without the key has left', { skip: onlyInFullRun }, async (t) => {
   const site = await Site.open(t);
   const old = await site.start('old', { bootstrap: true });
   const options = { join: [old.addr], backupKey: [newKey, 'none'] };

@@ -3,7 +3,7 @@ import { mkdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { eventually, temporaryDirectory } from '@dcache/testing';
+import { eventually, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { Cluster, clientBin, dcacheBin, Node, run } from '../support/harness.js';
 import { buildReleased, whyNotReleased } from '../support/released.js';
 
@@ -45,7 +45,7 @@ async function threeServers(t: TestContext) {
 }
 
 test('with a backup, an upgrade survives an outage of the object store and a lost node, and both downgrades work', {
-  skip: whyNotReleased(),
+  skip: onlyInFullRun || whyNotReleased(),
 }, async (t) => {
   const { directory, nodes, cluster, start, moveAway, write, check } = await threeServers(t);
   const [a, b, c] = nodes;

@@ -3,7 +3,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { Client } from '@dcache/client';
-import { eventually, temporaryDirectory } from '@dcache/testing';
+import { eventually, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { Cluster, clientBin, type Node, run } from '../support/harness.js';
 
 let cluster: Cluster;
@@ -100,7 +100,9 @@ test('a snapshot can be restored into a cluster with data only with --replace', 
   assert.ok(after.entries >= before.entries - 1, 'and nothing was deleted for it');
 });
 
-test('a restore succeeds while the leader is killed and clients write, and all nodes have equal states', async () => {
+test('a restore succeeds while the leader is killed and clients write, and all nodes have equal states', {
+  skip: onlyInFullRun,
+}, async () => {
   await eventually('the brief one expires', async () => (await client.get('brief')) === undefined);
   await client.set('after', 'was not saved');
   const file = await readFile(join(folder, 'saved'));

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { createServer as createTlsServer } from 'node:tls';
 import { Client } from '@dcache/client';
-import { eventually, TestCa, temporaryDirectory } from '@dcache/testing';
+import { eventually, onlyInFullRun, TestCa, temporaryDirectory } from '@dcache/testing';
 import { Cluster, clientBin, Node, run } from '../support/harness.js';
 
 /** Tests the error messages of the command line for wrong arguments and for an unhealthy cluster. */
@@ -104,7 +104,7 @@ test('a certificate for an IP address is accepted without a warning', async () =
   });
 });
 
-test('the error distinguishes a Serf port from a port where nothing listens', async () => {
+test('the error distinguishes a Serf port from a port where nothing listens', { skip: onlyInFullRun }, async () => {
   const { serfAddress } = plain.nodes[0]!;
   await faulty(['--addr', serfAddress, 'get', 'k'], 5, serfAddress, '--rpc-port', '[not-grpc]');
   // The system never assigns this port to a program by chance, unlike a port that was free a moment ago.
@@ -118,7 +118,7 @@ test('the error distinguishes a Serf port from a port where nothing listens', as
   );
 });
 
-test('with --json, errors are JSON with a code and a reason', async () => {
+test('with --json, errors are JSON with a code and a reason', { skip: onlyInFullRun }, async () => {
   const missing = join(folder, 'missing');
   const unreachable = { code: 'unavailable', reason: 'refused' };
   const cases: [args: string[], exitCode: number, error: object][] = [
@@ -282,7 +282,9 @@ test('SIGINT while the client waits for standard input ends it immediately, with
   assert.ok(await client.get('kept'), 'nothing was replaced');
 });
 
-test('without a leader every command reports that, and the data of the node can still be read', async () => {
+test('without a leader every command reports that, and the data of the node can still be read', {
+  skip: onlyInFullRun,
+}, async () => {
   const cluster = await Cluster.start(3);
   try {
     const leader = await cluster.leader();

@@ -2,13 +2,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client, ClientStore } from '@dcache/client';
-import { freePort, until } from '@dcache/testing';
+import { freePort, onlyInFullRun, until } from '@dcache/testing';
 import { createCache } from 'bcache';
 import { Cluster } from '../support/harness.js';
 
 const fails = (): never => assert.fail('a filler ran');
 
-test('bcache reads keys from the cluster that it does not hold in memory, even if a node is down', async () => {
+test('bcache reads keys from the cluster that it does not hold in memory, even if a node is down', {
+  skip: onlyInFullRun,
+}, async () => {
   const cluster = await Cluster.start(3, ['--max-value-bytes', '100000', '--default-ttl', '1s']);
   const address = cluster.nodes.map((node) => `127.0.0.1:${node.rpcPort}`);
   const ports = [await freePort(), await freePort()];

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { eventually, temporaryDirectory } from '@dcache/testing';
+import { eventually, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { Cluster, clientBin, Node, ofCluster, run } from '../support/harness.js';
 
 let cluster: Cluster;
@@ -141,7 +141,7 @@ test('when the reader of its output closes the pipe, the client ends without an 
   assert.deepEqual(await run('sh', ['-c', line]), { code: 0, stdout: 'x', stderr: '' });
 });
 
-test('a durable member that was removed can join again', ofCluster, async () => {
+test('a durable member that was removed can join again', { skip: onlyInFullRun || ofCluster.skip }, async () => {
   const folder = temporaryDirectory('dcache-test-');
   const durable = await Node.create('node3', ['--in-memory=false', '--data-dir', folder]);
   try {
@@ -170,7 +170,9 @@ test('a member can be removed by name', ofCluster, async () => {
   assert.match(stderr, /last voter/);
 });
 
-test('a durable voter refuses to leave while another one is down, and keeps running', ofCluster, async (t) => {
+test('a durable voter refuses to leave while another one is down, and keeps running', {
+  skip: onlyInFullRun || ofCluster.skip,
+}, async (t) => {
   const folder = temporaryDirectory('dcache-test-');
   const durable = await Cluster.start(3, (name) => ['--in-memory=false', '--data-dir', join(folder, name)]);
   t.after(() => durable.destroy());

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { clientCommands, clientFlags, flagHabits, serverFlags } from '@dcache/base';
-import { temporaryDirectory } from '@dcache/testing';
+import { onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { Cluster, clientBin, dcacheBin, run } from '../support/harness.js';
 
 const folder = temporaryDirectory('dcache-habits-');
@@ -14,7 +14,9 @@ function shell(line: string): ReturnType<typeof run> {
   return run(process.execPath, [program === 'dcache' ? dcacheBin : clientBin, ...args], { cwd: folder });
 }
 
-test('a habit of Redis, of etcd or of the other program gets our word, and no exit code 0', async () => {
+test('a habit of Redis, of etcd or of the other program gets our word, and no exit code 0', {
+  skip: onlyInFullRun,
+}, async () => {
   for (const [line, advice] of [
     ['dcache --maxmemory 100mb', /use --max-bytes$/],
     ['dcache --appendonly yes', /use --in-memory=false$/],

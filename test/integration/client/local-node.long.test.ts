@@ -7,6 +7,7 @@ import { join, relative } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { silentLogger } from '@dcache/base';
+import { onlyInFullRun } from '@dcache/testing';
 import { type EmbeddedOptions, type EmbeddedRedis, embedRedis } from 'dcache/embedded';
 import { Redis } from 'ioredis';
 import { clientBin, run } from '../support/harness.js';
@@ -37,7 +38,7 @@ function application(t: TestContext) {
   };
 }
 
-test('the client finds the node of its secret, and never guesses between two', async (t) => {
+test('the client finds the node of its secret, and never guesses between two', { skip: onlyInFullRun }, async (t) => {
   const { start, client, backup } = application(t);
   const options = { backup, discovery: 'backup', advertise: '127.0.0.1', maxBytes: '64Mi' } as const;
   await start(options);
@@ -67,7 +68,9 @@ test('the client sends Redis commands, in any database', async (t) => {
   assert.match(await client('--db 2 delete-prefix a', {}, '.'), /^2 .*--db applies only to/s);
 });
 
-test('the metrics token reads only the metrics, which count each kind of refused write', async (t) => {
+test('the metrics token reads only the metrics, which count each kind of refused write', {
+  skip: onlyInFullRun,
+}, async (t) => {
   const { start, secret } = application(t);
   await assert.rejects(start({ metricsToken: secret }), /metricsToken.*must differ/);
   const metricsToken = 'the-token-of-prometheus';

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { after, before, describe, test } from 'node:test';
 import { Worker } from 'node:worker_threads';
 import { Client } from '@dcache/client';
-import { paceLoad, turn, until } from '@dcache/testing';
+import { onlyInFullRun, paceLoad, turn, until } from '@dcache/testing';
 import { Cluster } from '../support/harness.js';
 import { Known, type ReaderData } from './near-reader.js';
 
@@ -50,7 +50,7 @@ describe('a near cache', () => {
     assert.equal(await isHit('other'), false);
   });
 
-  test('returns the latest values after each node was killed and started again', async () => {
+  test('returns the latest values after each node was killed and started again', { skip: onlyInFullRun }, async () => {
     const keys = Array.from({ length: 20 }, (_, i) => `n:k${i}`);
     let isWriting = true;
     let round = 0;
@@ -83,7 +83,9 @@ describe('a near cache', () => {
       });
   });
 
-  test('at the level lease, never returns an older value than any client has read or written before, even if the leader changes', async () => {
+  test('at the level lease, never returns an older value than any client has read or written before, even if the leader changes', {
+    skip: onlyInFullRun,
+  }, async () => {
     const address = cluster.nodes.map((node) => `127.0.0.1:${node.rpcPort}`);
     const keys = Array.from({ length: 4 }, (_, i) => `l:${i}`);
     const numbers = new Int32Array(new SharedArrayBuffer(4 * (keys.length + 2)));

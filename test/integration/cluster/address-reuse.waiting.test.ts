@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { eventually } from '@dcache/testing';
+import { eventually, onlyInFullRun } from '@dcache/testing';
 import { Cluster, http, Node } from '../support/harness.js';
 
 /** The number of members with this status in the gossip pool of the node. */
@@ -19,7 +19,9 @@ function refusals({ output }: Node): number {
   return dials.filter((line) => line.includes('refused: this node does not belong to cluster')).length;
 }
 
-test('an unrelated node at the RPC address of a dead member keeps its data, and the gossip pools stay separate', async () => {
+test('an unrelated node at the RPC address of a dead member keeps its data, and the gossip pools stay separate', {
+  skip: onlyInFullRun,
+}, async () => {
   const cluster = await Cluster.start(3, ['--log-level', 'debug']);
   const dead = (await cluster.followers())[0]!;
   const [one, two] = cluster.nodes.filter((node) => node !== dead) as [Node, Node];

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { eventually, freePort, temporaryDirectory } from '@dcache/testing';
+import { eventually, freePort, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { Cluster, Node } from '../support/harness.js';
 import { Load } from '../support/load.js';
 
@@ -29,7 +29,7 @@ test('when all nodes are killed under load, no acknowledged write is lost', asyn
   await cluster.converged();
 });
 
-test('the nodes find each other again without --join, and keep their identities', async () => {
+test('the nodes find each other again without --join, and keep their identities', { skip: onlyInFullRun }, async () => {
   const before = new Map<string, string>();
   for (const node of cluster.nodes) before.set(node.name, JSON.stringify((await node.status()).raftId));
   for (const node of cluster.nodes) assert.equal(await node.stop(), 0);

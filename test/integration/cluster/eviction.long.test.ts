@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client } from '@dcache/client';
-import { eventually, noThreads } from '@dcache/testing';
+import { eventually, noThreads, onlyInFullRun } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { Batches } from '../support/batches.js';
 import { Cluster, http, ofCluster } from '../support/harness.js';
@@ -55,7 +55,9 @@ test(
 );
 
 for (const protocol of ['resp', 'http', 'grpc'])
-  test(`a value may have 32 MiB, and the log has the first refusal of ${protocol}`, ofCluster, async (t) => {
+  test(`a value may have 32 MiB, and the log has the first refusal of ${protocol}`, {
+    skip: (protocol !== 'resp' && onlyInFullRun) || ofCluster.skip,
+  }, async (t) => {
     const cluster = await Cluster.start(1, ['--grpc', '--resp']);
     const node = cluster.nodes[0]!;
     const redis = new Redis({ port: node.rpcPort });
@@ -76,7 +78,9 @@ for (const protocol of ['resp', 'http', 'grpc'])
     assert.equal(node.output.match(/rejected a value above --max-value-bytes/g)?.length, 1);
   });
 
-test('a full cluster keeps its active sessions through the kill of its leader', ofCluster, async (t) => {
+test('a full cluster keeps its active sessions through the kill of its leader', {
+  skip: onlyInFullRun || ofCluster.skip,
+}, async (t) => {
   const cluster = await Cluster.start(3, Sessions.flags);
   t.after(() => cluster.destroy());
   const leader = await cluster.leader();
@@ -112,7 +116,7 @@ test(
 for (const threads of [[], ['--io-threads', '1', '--io-threads-mode', 'always', '--read-consistency', 'lease']])
   test(`misses of evicted keys count in each protocol and in scripts, ${threads.length > 0 ? 'with' : 'without'} I/O threads`, {
     ...ofCluster,
-    skip: threads.length > 0 && noThreads,
+    skip: (threads.length > 0 && onlyInFullRun) || (threads.length > 0 && noThreads),
   }, async (t) => {
     const cluster = await Cluster.start(1, ['--grpc', '--resp', '--max-bytes', '4mb', ...threads]);
     const node = cluster.nodes[0]!;

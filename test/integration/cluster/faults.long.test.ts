@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { type Clock, systemClock } from '@dcache/base';
 import { Client } from '@dcache/client';
-import { eventually, freePort, TestCa, temporaryDirectory } from '@dcache/testing';
+import { eventually, freePort, onlyInFullRun, TestCa, temporaryDirectory } from '@dcache/testing';
 import { Server } from 'dcache';
 import { Cluster, dcacheBin, http, Node, run } from '../support/harness.js';
 
@@ -119,7 +119,9 @@ test('a node that is restored by a snapshot has all 30,000 keys', async () => {
 });
 
 // Fault 5: crashed nodes were never removed, and a node that joined while there was no leader was forgotten.
-test('a crashed node is removed, and a node that joined while there was no leader becomes a member later', async () => {
+test('a crashed node is removed, and a node that joined while there was no leader becomes a member later', {
+  skip: onlyInFullRun,
+}, async () => {
   const crashed = cluster.nodes.pop()!;
   await crashed.kill();
   await cluster.formed(cluster.nodes.length);
@@ -198,7 +200,7 @@ test('with TLS and a Serf key, all protocols work encrypted and refuse plaintext
 });
 
 // Fault 8: entries expired after ten minutes by the clock of each node, so that replicas differed.
-test('nodes whose clocks differ by an hour agree on expired keys', async () => {
+test('nodes whose clocks differ by an hour agree on expired keys', { skip: onlyInFullRun }, async () => {
   const servers: Server[] = [];
   let seed = '';
   try {

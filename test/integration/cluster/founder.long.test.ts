@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { eventually, temporaryDirectory } from '@dcache/testing';
+import { eventually, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { Cluster, http, Node } from '../support/harness.js';
 
 /** Starts three voters and writes a value. The other nodes have no `--join` address of the founder. */
@@ -81,7 +81,9 @@ test('a node with --standalone does not look for a cluster, and adds no node tha
   }
 });
 
-test('nodes that join one with --standalone do not stop it after a restart, and join when it has --bootstrap', async () => {
+test('nodes that join one with --standalone do not stop it after a restart, and join when it has --bootstrap', {
+  skip: onlyInFullRun,
+}, async () => {
   const alone = await Node.create('n0');
   const join = ['--join', alone.serfAddress];
   const others = [await Node.create('n1', join), await Node.create('n2', join)];

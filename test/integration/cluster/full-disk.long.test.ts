@@ -5,7 +5,7 @@ import { appendFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, type TestContext, test } from 'node:test';
-import { eventually } from '@dcache/testing';
+import { eventually, onlyInFullRun } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { type Answer, Cluster, clientBin, http, type Node, run } from '../support/harness.js';
 
@@ -118,7 +118,9 @@ describe('full disks', { skip }, () => {
     assert.equal((await cluster.leader()).name, leader.name);
   });
 
-  test('an operator can see whose disk is full, on the full node and on the leader', async () => {
+  test('an operator can see whose disk is full, on the full node and on the leader', {
+    skip: onlyInFullRun,
+  }, async () => {
     const [founder] = cluster.nodes as [Node, Node, Node];
     const leader = await cluster.leader();
     await eventually('the full node is not ready', async () => !(await founder.status()).isReady);
@@ -248,14 +250,18 @@ test('a single node refuses growth while a snapshot fits, and deletes even on a 
   await eventually('writes work again', async () => (await node.set('again', value)).status === 200);
 });
 
-test('the warning about the memory limit names the volume if that has lowered the default', { skip }, async (t) => {
+test('the warning about the memory limit names the volume if that has lowered the default', {
+  skip: onlyInFullRun || skip,
+}, async (t) => {
   const { node, client } = await startOnSmallDisk(t, ['--eviction', 'none']);
   const maxBytes = Number(/maxmemory:(\d+)/.exec(await client.info('memory'))![1]);
   for (let id = 0; id < 42; id++) await client.setrange(`blob:${id}`, Math.floor(maxBytes / 50), 'x');
   await eventually('it warns', () => /the memory limit is.*expand the data volume/.test(node.output));
 });
 
-test('a cache whose limit exceeds its volume evicts, also after other files have grown', { skip }, async (t) => {
+test('a cache whose limit exceeds its volume evicts, also after other files have grown', {
+  skip: onlyInFullRun || skip,
+}, async (t) => {
   const { path, node, client } = await startOnSmallDisk(t, ['--max-bytes', '1gb']);
   await eventually('it warns', () => /instead of 1024 MiB, because the data volume/.test(node.output));
   const value = 'x'.repeat(smallBytes / 400);

@@ -5,7 +5,7 @@ import { closeSync, constants, openSync } from 'node:fs';
 import { connect, Socket } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { eventually, freePort, temporaryDirectory } from '@dcache/testing';
+import { eventually, freePort, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { dcacheBin, http } from '../support/harness.js';
 
 /** Tests a node whose log output is not read, for example because a pager or a log collector has stopped. */
@@ -24,7 +24,9 @@ async function readMany(port: number, count: number): Promise<void> {
   socket.destroy();
 }
 
-test('a node whose log output is not read continues to serve, reports the number of dropped lines, and can be stopped', async () => {
+test('a node whose log output is not read continues to serve, reports the number of dropped lines, and can be stopped', {
+  skip: onlyInFullRun,
+}, async () => {
   const pipe = join(folder, 'log');
   execFileSync('mkfifo', [pipe]);
   const reading = openSync(pipe, constants.O_RDONLY | constants.O_NONBLOCK);

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Change, Client } from '@dcache/client';
-import { eventually } from '@dcache/testing';
+import { eventually, onlyInFullRun } from '@dcache/testing';
 import { Cluster, http, Node } from '../support/harness.js';
 
 const addressOf = (node: Node): string => `127.0.0.1:${node.rpcPort}`;
@@ -64,7 +64,9 @@ test('after one of two nodes has restarted, every acknowledged write is still th
   }
 });
 
-test('if the other voters stop while the last one is paused, it continues with all data', async () => {
+test('if the other voters stop while the last one is paused, it continues with all data', {
+  skip: onlyInFullRun,
+}, async () => {
   const cluster = await Cluster.start(3);
   try {
     const leader = await cluster.leader();
@@ -88,7 +90,9 @@ test('if the other voters stop while the last one is paused, it continues with a
   }
 });
 
-test('after all voters have restarted at once, the cluster continues with a member that did not vote', async () => {
+test('after all voters have restarted at once, the cluster continues with a member that did not vote', {
+  skip: onlyInFullRun,
+}, async () => {
   const cluster = new Cluster(
     await Promise.all([1, 2, 3, 4, 5].map((at) => Node.create(`node${at}`, ['--voters', '3']))),
   );

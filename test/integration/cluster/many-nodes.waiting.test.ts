@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client } from '@dcache/client';
-import { eventually, freePort, until } from '@dcache/testing';
+import { eventually, freePort, onlyInFullRun, until } from '@dcache/testing';
 import { Server } from 'dcache';
 
-test('if an autoscaler ends 13 of 25 nodes at once, among them the leader and all voters, the others serve with all data', async () => {
+test('if an autoscaler ends 13 of 25 nodes at once, among them the leader and all voters, the others serve with all data', {
+  skip: onlyInFullRun,
+}, async () => {
   const seed = `127.0.0.1:${await freePort()}`;
   const start = async (name: string, addr: string): Promise<Server> => {
     const server = new Server({ id: name, addr, rpcPort: 0, grpc: true, bootstrap: addr === seed, join: [seed] });

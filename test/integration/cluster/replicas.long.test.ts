@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
-import { eventually, turn } from '@dcache/testing';
+import { eventually, onlyInFullRun, turn } from '@dcache/testing';
 import { Cluster, http, type Node } from '../support/harness.js';
 
 /** The minimum for a node, so that most entries are evicted again. */
@@ -59,7 +59,7 @@ async function worked(nodes: readonly Node[], count: number): Promise<void> {
     }
 }
 
-test('three nodes under random load with expiry and eviction have equal states', async () => {
+test('three nodes under random load with expiry and eviction have equal states', { skip: onlyInFullRun }, async () => {
   const stop = startLoad(cluster.nodes, 1);
   await worked(cluster.nodes, 40);
   await stop();

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { temporaryDirectory } from '@dcache/testing';
+import { onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { createCache } from 'bcache';
 import { Cluster, clientBin, Node, run } from '../support/harness.js';
 import { released } from '../support/released.js';
@@ -14,9 +14,13 @@ import { repliesTo, storedBackupKey, unpackStored } from '../support/stored-data
 const withoutBackup = released.slice(-5);
 /** The releases before 0.7.0. */
 const withoutEncryption = released.slice(-8);
+/** The last release, the last one whose peers are rejected, and the first one. */
+const inGate = [released[0], released[2], released.at(-1)];
 
 for (const commit of released)
-  test(`this version opens all data that ${commit.slice(0, 8)} has stored`, async (t) => {
+  test(`this version opens all data that ${commit.slice(0, 8)} has stored`, {
+    skip: !inGate.includes(commit) && onlyInFullRun,
+  }, async (t) => {
     const directory = temporaryDirectory('dcache-stored-');
     const nodes: Node[] = [];
     t.after(() => Promise.all(nodes.map((node) => node.kill())));

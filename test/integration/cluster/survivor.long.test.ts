@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { before, test } from 'node:test';
 import { Client } from '@dcache/client';
-import { eventually, temporaryDirectory } from '@dcache/testing';
+import { eventually, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { Cluster, clientBin, type Node, run } from '../support/harness.js';
 
 let folder: string;
@@ -109,7 +109,9 @@ test('in memory, all data of the last of three nodes can be saved and restored i
   }
 });
 
-test('in memory, the survivor reports that the other nodes have restarted without their data, and what to do', async () => {
+test('in memory, the survivor reports that the other nodes have restarted without their data, and what to do', {
+  skip: onlyInFullRun,
+}, async () => {
   const cluster = await Cluster.start(3, ['--lost-majority', 'wait']);
   const [first, second, third] = cluster.nodes as [Node, Node, Node];
   const lost = /cluster \w+ cannot elect a leader: node1, node2, 2 of its 3 voters, .* without their data/;
@@ -127,7 +129,9 @@ test('in memory, the survivor reports that the other nodes have restarted withou
   }
 });
 
-test('on disk, a survivor that restarts alone can save all entries that it knows to be committed', async () => {
+test('on disk, a survivor that restarts alone can save all entries that it knows to be committed', {
+  skip: onlyInFullRun,
+}, async () => {
   const cluster = await Cluster.start(3, (name) => ['--in-memory=false', '--data-dir', join(folder, name)]);
   try {
     const { survivor, sent } = await loseTwo(cluster);
@@ -162,7 +166,9 @@ test('a new node without data refuses to save a snapshot, at every read level', 
   }
 });
 
-test('in memory, the client reports that a majority has restarted without its data, and that a node knows no members', async () => {
+test('in memory, the client reports that a majority has restarted without its data, and that a node knows no members', {
+  skip: onlyInFullRun,
+}, async () => {
   const cluster = await Cluster.start(3, ['--lost-majority', 'wait']);
   try {
     const [first, second, survivor] = cluster.nodes as [Node, Node, Node];

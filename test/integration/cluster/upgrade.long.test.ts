@@ -60,7 +60,7 @@ async function publishOnAll(nodes: readonly Node[]): Promise<void> {
 }
 
 test('a cluster of the released version can be upgraded node by node under load, with its data folders', {
-  skip: whyNotReleased(),
+  skip: onlyInFullRun || whyNotReleased(),
 }, async () => {
   const nodes: Node[] = [];
   const cluster = new Cluster(nodes);
@@ -284,7 +284,7 @@ test('the released version opens a data directory that this version has created'
 });
 
 test('the released version and this one exclude each other from a data folder', {
-  skip: whyNotReleased(),
+  skip: onlyInFullRun || whyNotReleased(),
 }, async () => {
   const flags = ['--in-memory=false', '--standalone', '--data-dir', join(folder, 'locked')];
   const nodes = [await Node.create('node1', flags), await Node.create('node1', flags)] as const;
@@ -460,7 +460,9 @@ for (const place of ['log', 'snapshot'])
     }
   });
 
-test('tokens can be given to a running cluster node by node, and then each node must prove that it has one', async () => {
+test('tokens can be given to a running cluster node by node, and then each node must prove that it has one', {
+  skip: onlyInFullRun,
+}, async () => {
   const tokens = join(folder, 'tokens');
   writeFileSync(tokens, 'a-token-of-the-cluster\n');
   const nodes: Node[] = [];
@@ -568,7 +570,7 @@ test('the released client shows the status of an embedded node with a secret', {
 });
 
 test('instances of the released version with discovery are replaced one by one under writes', {
-  skip: whyNotReleased(),
+  skip: onlyInFullRun || whyNotReleased(),
 }, async (t) => {
   const flags = [
     '--backup',

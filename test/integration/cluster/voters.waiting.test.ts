@@ -1,7 +1,7 @@
 /** A cluster has at most `--voters` voters. The other members serve every request, and replace voters that fail. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { eventually } from '@dcache/testing';
+import { eventually, onlyInFullRun } from '@dcache/testing';
 import { Cluster, Node, ofCluster } from '../support/harness.js';
 import { RespWire } from '../support/resp-wire.js';
 
@@ -39,35 +39,33 @@ const voters = (cluster: Cluster, what: string, isWanted: (names: readonly strin
     patientMs,
   );
 
-test(
-  'seven nodes have five voters; failed ones are replaced, and writes continue down to two nodes',
-  ofCluster,
-  async () => {
-    const cluster = await start(['--remove-failed-after', '12s'], [[], [], [], [], [], [], []]);
-    const running = (name: string): boolean => cluster.nodes.some((node) => node.name === name && node.isRunning);
-    try {
-      let names = await voters(cluster, 'five voters', ({ length }) => length === 5);
-      const learner = cluster.nodes.find(({ name }) => !names.includes(name))!;
-      assert.equal((await learner.set('key', 'value')).status, 200);
-      for (const level of ['linearizable', 'lease']) assert.equal((await learner.get('key', level)).text, 'value');
-      await eventually('the write has reached it', async () => (await learner.get('key', 'local')).text === 'value');
-      for (let left = 6; left >= 2; left--) {
-        await cluster.nodes.find(({ name }) => names.includes(name) && running(name))!.kill();
-        names = await voters(
-          cluster,
-          `voters among ${left} nodes`,
-          (now) => now.length === Math.min(5, left) && now.every(running),
-        );
-        for (const node of cluster.nodes.filter((one) => one.isRunning))
-          assert.equal((await node.set(`left-${left}`, node.name)).status, 200);
-      }
+test('seven nodes have five voters; failed ones are replaced, and writes continue down to two nodes', {
+  skip: onlyInFullRun || ofCluster.skip,
+}, async () => {
+  const cluster = await start(['--remove-failed-after', '12s'], [[], [], [], [], [], [], []]);
+  const running = (name: string): boolean => cluster.nodes.some((node) => node.name === name && node.isRunning);
+  try {
+    let names = await voters(cluster, 'five voters', ({ length }) => length === 5);
+    const learner = cluster.nodes.find(({ name }) => !names.includes(name))!;
+    assert.equal((await learner.set('key', 'value')).status, 200);
+    for (const level of ['linearizable', 'lease']) assert.equal((await learner.get('key', level)).text, 'value');
+    await eventually('the write has reached it', async () => (await learner.get('key', 'local')).text === 'value');
+    for (let left = 6; left >= 2; left--) {
+      await cluster.nodes.find(({ name }) => names.includes(name) && running(name))!.kill();
+      names = await voters(
+        cluster,
+        `voters among ${left} nodes`,
+        (now) => now.length === Math.min(5, left) && now.every(running),
+      );
       for (const node of cluster.nodes.filter((one) => one.isRunning))
-        assert.equal((await node.get('key')).text, 'value');
-    } finally {
-      await cluster.destroy();
+        assert.equal((await node.set(`left-${left}`, node.name)).status, 200);
     }
-  },
-);
+    for (const node of cluster.nodes.filter((one) => one.isRunning))
+      assert.equal((await node.get('key')).text, 'value');
+  } finally {
+    await cluster.destroy();
+  }
+});
 
 test(
   'a node without a vote serves Redis clients, scripts, locks and watches, and knows when it is cut off',
@@ -126,7 +124,9 @@ test('nodes with --voter=false do not vote; if one founds the cluster, it hands 
   }
 });
 
-test('the voters are spread over the zones, and one that fails is replaced in its zone', ofCluster, async () => {
+test('the voters are spread over the zones, and one that fails is replaced in its zone', {
+  skip: onlyInFullRun || ofCluster.skip,
+}, async () => {
   const zones = ['a', 'a', 'a', 'b', 'b', 'c', 'c'];
   const cluster = await start(
     ['--voters', '3'],

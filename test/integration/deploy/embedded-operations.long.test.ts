@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { silentLogger } from '@dcache/base';
-import { freePort, temporaryDirectory } from '@dcache/testing';
+import { freePort, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { embedRedis } from 'dcache/embedded';
 import { holds, open, skip } from '../support/browser.js';
 import { clientBin, run } from '../support/harness.js';
@@ -31,7 +31,7 @@ async function start(t: TestContext) {
 }
 
 test('dcache-client imports a Redis, and moves the data to another node in a snapshot', {
-  skip: noRedis,
+  skip: onlyInFullRun || noRedis,
 }, async (t) => {
   const folder = temporaryDirectory('dcache-operations-');
   const source = await RedisEngine.start(1);

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort, onlyInFullRun } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { parseAllDocuments } from 'yaml';
 import { dcacheBin } from '../support/harness.js';
@@ -157,7 +157,7 @@ test('the pods of the manifest found one cluster, and keep its data when all res
 });
 
 test('the pods of the chart without disks serve Redis clients with the generated password', {
-  skip: notLinux || noHelm,
+  skip: onlyInFullRun || notLinux || noHelm,
 }, async () => {
   const text = helm('template', 'shop', chart, '--set', 'persistence.enabled=false');
   const { data } = objectsOf(text).find(({ kind }) => kind === 'Secret')!;
@@ -181,7 +181,7 @@ test('the pods of the chart without disks serve Redis clients with the generated
 });
 
 test('an update of the chart waits for a pod that is down, and applies maxBytes when the pods can hold it', {
-  skip: notLinux || noHelm,
+  skip: onlyInFullRun || notLinux || noHelm,
 }, async (t) => {
   const set = new StatefulSet(helm('template', 'shop', chart), `${token}\n`, await freePorts());
   t.after(() => set.destroy());

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { eventually } from '@dcache/testing';
+import { eventually, onlyInFullRun } from '@dcache/testing';
 import { http } from '../support/harness.js';
 import { freeTriple, start } from './start-script.js';
 
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGKILL'] as const)
-  test(`${signal} to npm alone stops the nodes, too`, async () => {
+  test(`${signal} to npm alone stops the nodes, too`, { skip: signal !== 'SIGTERM' && onlyInFullRun }, async () => {
     const rpcPort = await freeTriple();
     const serfPort = await freeTriple(rpcPort);
     // Everything is built already. Without scripts, npm does not run `prestart`, which would build again.

@@ -20,9 +20,10 @@ const suites = [
     'protocols/grpc.long',
     'protocols/idempotency.long',
     'redis/pubsub.long',
-    'redis/redis-differential.long',
     'redis/redis-waiting.long',
   ],
+  // The engine itself computes these replies. `engine-comparison.long.test.ts` compares it with a normal node.
+  ...(isFullRun ? ['redis/redis-differential.long'] : []),
   // These test clients more than the engine.
   ...(isFullRun
     ? ['client/client.long', 'client/command-line.long', 'redis/redis-clients.long', 'redis/redis-libraries.long']

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, before, type TestContext, test } from 'node:test';
-import { eventually, isFullRun } from '@dcache/testing';
+import { eventually, isFullRun, onlyInFullRun } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { Cluster, clientBin, run } from '../support/harness.js';
 import { noRedis, RedisEngine } from '../support/redis-engine.js';
@@ -143,7 +143,7 @@ test('an export needs no transactions, databases or XSETID', { skip: noRedis }, 
   }
 });
 
-test('large collections leave in pages, and their changes follow', { skip: noRedis }, async (t) => {
+test('large collections leave in pages, and their changes follow', { skip: onlyInFullRun || noRedis }, async (t) => {
   const { url, target } = await managed(t, []);
   await emptySource();
   const writes = source.pipeline();
@@ -185,7 +185,9 @@ test('an export copies all keys again after the target has restarted', { skip: n
   assert.equal(await target.get('k'), 'v');
 });
 
-test('an export fills a Redis Cluster with three shards, also while a slot moves', { skip: noRedis }, async (t) => {
+test('an export fills a Redis Cluster with three shards, also while a slot moves', {
+  skip: onlyInFullRun || noRedis,
+}, async (t) => {
   const engine = await RedisEngine.start(3, [], process.env['NEW_REDIS_SERVER']);
   const shards = engine.nodes.slice(0, 3).map(({ port }) => new Redis(port, '127.0.0.1'));
   t.after(() => {

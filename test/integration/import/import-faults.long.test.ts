@@ -9,7 +9,7 @@ import { after, before, describe, test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import { SeededRandom } from '@dcache/base';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort, onlyInFullRun } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { newRedis } from '../../fuzz/newer.js';
 import { Node } from '../support/harness.js';
@@ -31,7 +31,7 @@ interface Fault {
   readonly act: () => Promise<unknown> | LinkAction;
 }
 
-describe('an import under faults', { skip: noRedis }, () => {
+describe('an import under faults', { skip: onlyInFullRun || noRedis }, () => {
   let node: Node;
   let primary: RedisEngine;
   let replica: RedisEngine;

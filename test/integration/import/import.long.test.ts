@@ -6,7 +6,7 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { after, before, beforeEach, describe, type TestContext, test } from 'node:test';
 import { gzipSync } from 'node:zlib';
-import { eventually, freePort, TestCa, temporaryDirectory } from '@dcache/testing';
+import { eventually, freePort, onlyInFullRun, TestCa, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { newRedis } from '../../fuzz/newer.js';
 import { Cluster, clientBin, type Node, run } from '../support/harness.js';
@@ -68,7 +68,7 @@ describe('an import', { skip: noRedis }, () => {
 
   for (const [name, program] of Object.entries(programs))
     test(`takes the file, the payloads and the running server of ${name}`, {
-      skip: !program && 'it is missing',
+      skip: (name !== 'Valkey' && onlyInFullRun) || (!program && 'it is missing'),
     }, async (t) => {
       const { engine, theirs } = await source(t, [], program);
       await fill(theirs);
@@ -295,7 +295,7 @@ describe('an import', { skip: noRedis }, () => {
     assert.equal(await ours.get('a'), '1');
   });
 
-  test('follows a cluster through a moving slot and a failover', async (t) => {
+  test('follows a cluster through a moving slot and a failover', { skip: onlyInFullRun }, async (t) => {
     const engine = await RedisEngine.start(3);
     const theirs = new Redis.Cluster([{ port: engine.nodes[2]!.port }]).on('error', () => {});
     t.after(() => [theirs.disconnect(), engine.stop()]);
@@ -384,7 +384,9 @@ describe('an import', { skip: noRedis }, () => {
       assert.deepEqual(await loaded.xrange('s', '-', '+'), await ours.xrange('s', '-', '+'));
     });
 
-  test('finds the keys that a new node of a cluster has taken from an open slot, and the functions of each node', async (t) => {
+  test('finds the keys that a new node of a cluster has taken from an open slot, and the functions of each node', {
+    skip: onlyInFullRun,
+  }, async (t) => {
     const flags = async (): Promise<string[]> => ['--cluster-enabled', 'yes', '--cluster-port', `${await freePort()}`];
     const [fromFlags, toFlags] = [await flags(), await flags()];
     const [{ engine, theirs: from }, { engine: other, theirs: to }] = [
@@ -439,7 +441,7 @@ describe('an import', { skip: noRedis }, () => {
     assert.match(await ends(importer, 7), /changed during the comparison|has not caught up/);
   });
 
-  test('continues when the source closes idle connections', async (t) => {
+  test('continues when the source closes idle connections', { skip: onlyInFullRun }, async (t) => {
     const { engine, theirs } = await source(t, ['--timeout', '1']);
     const importer = start(t, engine.url, '--follow', '--no-sync');
     await importer.says(/all keys are copied/);
@@ -519,7 +521,7 @@ describe('an import', { skip: noRedis }, () => {
     assert.equal(await ours.get('a'), '1');
   });
 
-  test('continues on another node when its node fails', async (t) => {
+  test('continues on another node when its node fails', { skip: onlyInFullRun }, async (t) => {
     const three = await Cluster.start(3, ['--grpc', '--resp']);
     t.after(() => three.destroy());
     const { engine, theirs } = await source(t);

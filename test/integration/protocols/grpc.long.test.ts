@@ -18,7 +18,7 @@ import {
   v1StatusRequest,
   v1TransferLeadershipRequest,
 } from '@dcache/protocol';
-import { eventually } from '@dcache/testing';
+import { eventually, onlyInFullRun } from '@dcache/testing';
 import { credentials, Client as GrpcClient, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { service as healthService } from 'grpc-health-check';
 import { Cluster, type Node, ofCluster } from '../support/harness.js';
@@ -226,33 +226,31 @@ test('leadership is transferred to the named node, and only the leader can do th
   });
 });
 
-test(
-  'a live member cannot be removed by another node, a dead one can, and a member that is asked to leave leaves and ends',
-  ofCluster,
-  async () => {
-    const leader = await cluster.leader();
-    const [goes, dies] = (await cluster.followers()) as [Node, Node];
-    await assert.rejects(call(leader, adminService.leave, v1LeaveRequest(dies.name)), {
-      code: 9,
-      details: /is alive at/,
-    });
-    await dies.kill();
-    await eventually('gossip knows that it is dead', async () => {
-      try {
-        await call(leader, adminService.leave, v1LeaveRequest(dies.name));
-        return true;
-      } catch (error) {
-        return (error as ServiceError).code !== 9 ? Promise.reject(error) : false;
-      }
-    });
-    assert.equal((await leader.status()).servers.length, 2);
-    await call(goes, adminService.leave, v1LeaveRequest(goes.name));
-    assert.equal(await goes.exited(), 0);
-    await eventually('one is left', async () => (await leader.status()).servers.length === 1);
-    await assert.rejects(call(leader, adminService.leave, v1LeaveRequest('')), { code: 9, details: /last voter/ });
-    assert.equal(await raw(leader, '/pb.Cache/Set', '0a016b12020102'), '');
-  },
-);
+test('a live member cannot be removed by another node, a dead one can, and a member that is asked to leave leaves and ends', {
+  skip: onlyInFullRun || ofCluster.skip,
+}, async () => {
+  const leader = await cluster.leader();
+  const [goes, dies] = (await cluster.followers()) as [Node, Node];
+  await assert.rejects(call(leader, adminService.leave, v1LeaveRequest(dies.name)), {
+    code: 9,
+    details: /is alive at/,
+  });
+  await dies.kill();
+  await eventually('gossip knows that it is dead', async () => {
+    try {
+      await call(leader, adminService.leave, v1LeaveRequest(dies.name));
+      return true;
+    } catch (error) {
+      return (error as ServiceError).code !== 9 ? Promise.reject(error) : false;
+    }
+  });
+  assert.equal((await leader.status()).servers.length, 2);
+  await call(goes, adminService.leave, v1LeaveRequest(goes.name));
+  assert.equal(await goes.exited(), 0);
+  await eventually('one is left', async () => (await leader.status()).servers.length === 1);
+  await assert.rejects(call(leader, adminService.leave, v1LeaveRequest('')), { code: 9, details: /last voter/ });
+  assert.equal(await raw(leader, '/pb.Cache/Set', '0a016b12020102'), '');
+});
 
 /** Returns the service names of server reflection as one string. */
 function listServices(node: Node): Promise<string> {

@@ -28,22 +28,12 @@ const suites = {
   'nodes without a vote': ['cluster/voters.waiting', 'without a vote|--voter=false'],
 } as const;
 
-/** The gate runs these suites without threads, and the tests of `server/io` compare random requests with and without them. */
-const onlyInFull: readonly string[] = [
-  'the client of this repository',
-  'near caches',
-  'watches',
-  'transactions and scripts',
-  'the same replies as Redis',
-  'the debugger for scripts',
-  'the busiest keys',
-  'nodes without a vote',
-  'clients that send bad input',
-];
+/** The gate runs the other suites without threads, and the tests of `server/io` compare random requests with and without them. */
+const inGate: readonly string[] = ['gRPC calls', 'the same results on every path'];
 
 describe('with two I/O threads in each node', { skip }, () => {
   for (const [name, file] of Object.entries(suites))
-    test(name, { skip: onlyInFull.includes(name) && onlyInFullRun }, async () => {
+    test(name, { skip: !inGate.includes(name) && onlyInFullRun }, async () => {
       const [suite, pattern = '.'] = [file].flat();
       const env: NodeJS.ProcessEnv = { ...process.env, DCACHE_IO_THREADS: '2' };
       // Set by the test runner. With it, the other tests would report to this one.

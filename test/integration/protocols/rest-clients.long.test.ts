@@ -6,7 +6,7 @@ import { writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { eventually, temporaryDirectory } from '@dcache/testing';
+import { eventually, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { embedRedis } from 'dcache/embedded';
 import { startRedis } from 'dcache/testing';
 import { Cluster, dcacheBin, http, Node } from '../support/harness.js';
@@ -144,13 +144,13 @@ test('the clients work with an engine, and have the rights of their tokens', { s
   await assert.rejects(new Redis({ ...optionsFor(node.rpcPort), token: 'wrong' }).ping(), /the token is not valid/);
 });
 
-test('the clients work on an embedded instance', async (context) => {
+test('the clients work on an embedded instance', { skip: onlyInFullRun }, async (context) => {
   const redis = await embedRedis({ http: true, secret: token, drainMs: 0 });
   context.after(() => redis.stop());
   await useClients(redis.port);
 });
 
-test('the clients work on dcache dev', async (context) => {
+test('the clients work on dcache dev', { skip: onlyInFullRun }, async (context) => {
   const child = spawn(process.execPath, [dcacheBin, 'dev', '--http', '--port', '0', '--password', token]);
   context.after(() => child.kill());
   const [output] = await once(child.stdout, 'data');

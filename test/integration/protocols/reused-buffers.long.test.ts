@@ -10,7 +10,7 @@ import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { SeededRandom } from '@dcache/base';
 import { Client } from '@dcache/client';
-import { eventually, noThreads, TestCa, temporaryDirectory } from '@dcache/testing';
+import { eventually, noThreads, onlyInFullRun, TestCa, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { Node } from '../support/harness.js';
 import { noRedis, RedisEngine } from '../support/redis-engine.js';
@@ -57,7 +57,7 @@ async function exchangeValues(t: TestContext, flags: readonly string[], ca?: str
   return { node, values };
 }
 
-test('large values stay intact with TLS', async (t) => {
+test('large values stay intact with TLS', { skip: onlyInFullRun }, async (t) => {
   const ca = new TestCa(directory, 'ca');
   const { cert, key } = ca.issue('node');
   const flags = ['--bootstrap', '--server-tls-cert-file', cert, '--server-tls-key-file', key];
@@ -74,7 +74,7 @@ test('large values stay intact with an engine', { skip: noRedis }, async (t) => 
   await exchangeValues(t, ['--engine', engine.url]);
 });
 
-test('large values stay intact in a backup', async (t) => {
+test('large values stay intact in a backup', { skip: onlyInFullRun }, async (t) => {
   const { node, values } = await exchangeValues(t, ['--bootstrap', '--backup', `${pathToFileURL(directory)}/backup`]);
   await node.stop();
   node.start();

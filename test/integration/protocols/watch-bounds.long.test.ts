@@ -9,10 +9,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { type Change, Client, type ClientError } from '@dcache/client';
-import { eventually, until } from '@dcache/testing';
+import { eventually, onlyInFullRun, until } from '@dcache/testing';
 import { http, Node } from '../support/harness.js';
 
-describe('a node with many watches', () => {
+describe('a node with many watches', { skip: onlyInFullRun }, () => {
   const reader = 'reader-token-0123456789';
   const writer = 'writer-token-0123456789';
   let node: Node;

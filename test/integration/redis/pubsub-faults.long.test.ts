@@ -5,7 +5,7 @@ import { createServer } from 'node:http';
 import { type AddressInfo, connect, createServer as createTcpServer } from 'node:net';
 import { pipeline } from 'node:stream';
 import { after, before, type TestContext, test } from 'node:test';
-import { eventually } from '@dcache/testing';
+import { eventually, onlyInFullRun } from '@dcache/testing';
 import { createAdapter } from '@socket.io/redis-adapter';
 import { Redis } from 'ioredis';
 import { Server } from 'socket.io';
@@ -137,7 +137,9 @@ async function startInstance(t: TestContext, node: Node) {
   return { sockets, heard, stop };
 }
 
-test('Socket.IO loses no broadcast between connected clients through a rolling restart', async (t) => {
+test('Socket.IO loses no broadcast between connected clients through a rolling restart', {
+  skip: onlyInFullRun,
+}, async (t) => {
   const instances = new Map<Node, Awaited<ReturnType<typeof startInstance>>>();
   for (const node of [await cluster.leader(), ...(await cluster.followers())])
     instances.set(node, await startInstance(t, node));

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { noThreads, seedCount } from '@dcache/testing';
+import { noThreads, onlyInFullRun, seedCount } from '@dcache/testing';
 import type { Counts } from '../../fuzz/comparison.js';
 import { CrossingSearch } from '../../fuzz/crossing.js';
 import { allPlaces } from '../../fuzz/crossing-places.js';
@@ -14,7 +14,7 @@ after(() => search.stop());
 
 for (const [at, place] of allPlaces.entries())
   test(`clients that use all features at once get their own replies: ${place}`, {
-    skip: place === 'threads' && noThreads,
+    skip: (place !== 'follower' && onlyInFullRun) || (place === 'threads' && noThreads),
   }, async () => {
     Object.assign(counts, { commands: 0, compared: 0 });
     for (let seed = 1; seed <= seedsPerPlace; seed++) assert.ifError(await search.run(100 * at + seed, place));

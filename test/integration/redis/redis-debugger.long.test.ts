@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, type TestContext, test } from 'node:test';
-import { eventually, temporaryDirectory } from '@dcache/testing';
+import { eventually, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { Node, ofCluster } from '../support/harness.js';
 import { noRedis, RedisEngine } from '../support/redis-engine.js';
@@ -41,7 +41,7 @@ const sessions: Readonly<Record<string, string>> = {
   'commands after the end': 'c,c,get k',
 };
 
-describe('the debugger', { ...ofCluster, skip: noRedis }, () => {
+describe('the debugger', { ...ofCluster, skip: onlyInFullRun || noRedis }, () => {
   const folder = temporaryDirectory('dcache-debugger-');
   let theirs: RedisEngine;
   let theirPort: number;

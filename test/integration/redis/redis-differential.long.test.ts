@@ -257,7 +257,7 @@ describe('beside a real Redis', { skip }, () => {
     });
 
   for (const { name, next } of typeCases)
-    for (let seed = 1; seed <= seedCount(6); seed++)
+    for (let seed = 1; seed <= seedCount(6, 2); seed++)
       test(`random commands for ${name} get the same replies (seed ${seed})`, async () => {
         const random = new SeededRandom(seed);
         const pick = (list: readonly string[]): string => list[random.below(list.length)]!;

@@ -8,7 +8,7 @@ import { createInterface } from 'node:readline';
 import { after, before, describe, type TestContext, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { eventually } from '@dcache/testing';
+import { eventually, onlyInFullRun } from '@dcache/testing';
 import { Cluster as IoCluster, Redis } from 'ioredis';
 import { createCluster, createSentinel } from 'redis';
 import { Cluster, type Node } from '../support/harness.js';
@@ -108,7 +108,9 @@ describe('when the node of a client is killed, it goes on with another', () => {
     [php, 'cluster'],
   ] as const)
     test(`${program} with ${how}`, {
-      skip: !isInCi && spawnSync(command, probe).status !== 0 && `${command} or its Redis client is missing`,
+      skip:
+        onlyInFullRun ||
+        (!isInCi && spawnSync(command, probe).status !== 0 && `${command} or its Redis client is missing`),
     }, async (context) => {
       await cluster.formed(3);
       const ports = cluster.nodes.map(({ rpcPort }) => String(rpcPort));

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { type TestContext, test } from 'node:test';
 import { Client } from '@dcache/client';
-import { eventually } from '@dcache/testing';
+import { eventually, onlyInFullRun } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { Node, ofCluster } from '../support/harness.js';
 import { noRedis } from '../support/redis-engine.js';
@@ -56,7 +56,9 @@ test('redis-cli --hotkeys lists the keys by their uses, in all protocols', {
   await assert.rejects(redis.object('FREQ', 'get'), /not tracked/);
 });
 
-test('a cache without eviction counts, and its policy stays noeviction', ofCluster, async (t) => {
+test('a cache without eviction counts, and its policy stays noeviction', {
+  skip: onlyInFullRun || ofCluster.skip,
+}, async (t) => {
   const { redis } = await start(t, '--eviction', 'none');
   await redis.config('SET', 'track-key-frequency', 'yes');
   await redis.rpush('queue', 'job');

@@ -28,7 +28,7 @@ const streamState: readonly Words[] = [
 ];
 const later = ['PXAT', '9000000000000'];
 
-describe('long lists of arguments', ofCluster, () => {
+describe('long lists of arguments', { skip: onlyInFullRun || ofCluster.skip }, () => {
   let cluster: Cluster;
   let follower: Node;
   let wire: RespWire;

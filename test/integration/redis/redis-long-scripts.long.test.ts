@@ -1,6 +1,7 @@
 /** Scripts that block a node for seconds. The cluster keeps its leader. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { onlyInFullRun } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { Cluster, ofCluster } from '../support/harness.js';
 
@@ -21,7 +22,9 @@ const setups = [
 ];
 
 for (const { links, flags, timeoutMs } of setups)
-  test(`long scripts succeed or change nothing, and cost no leadership on ${links} links`, ofCluster, async (t) => {
+  test(`long scripts succeed or change nothing, and cost no leadership on ${links} links`, {
+    skip: (links === 'encrypted' && onlyInFullRun) || ofCluster.skip,
+  }, async (t) => {
     const cluster = await Cluster.start(3, ['--resp', '--script-timeout', `${timeoutMs}ms`, ...flags]);
     const leader = await cluster.leader();
     const [onLeader, onFollower] = [leader, (await cluster.followers())[0]!].map(

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { after, before, describe, test } from 'node:test';
-import { eventually } from '@dcache/testing';
+import { eventually, onlyInFullRun } from '@dcache/testing';
 import { Cluster, ofCluster } from '../support/harness.js';
 import { RespWire } from '../support/resp-wire.js';
 
@@ -138,7 +138,7 @@ describe('pipelined scripts', ofCluster, () => {
   });
 });
 
-describe('pipelined scripts in a small cache', ofCluster, () => {
+describe('pipelined scripts in a small cache', { skip: onlyInFullRun || ofCluster.skip }, () => {
   const fill = (key: string, bytes: number): string[] =>
     script(
       "return redis.call('SET', KEYS[1], ('x'):rep(1000):rep(ARGV[1] / 1000) .. ('x'):rep(ARGV[1] % 1000))",

@@ -7,6 +7,7 @@ import { execFile, spawnSync } from 'node:child_process';
 import { after, before, describe, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { onlyInFullRun } from '@dcache/testing';
 import { Cluster } from '../support/harness.js';
 
 const run = promisify(execFile);
@@ -40,7 +41,9 @@ describe('on a cluster of three,', () => {
 
   for (const [program, [command, ...probe]] of Object.entries(cases))
     test(`${program} works`, {
-      skip: !isInCi && spawnSync(command, probe).status !== 0 && `${command} or a library is missing`,
+      skip:
+        (['sidekiq.rb', 'celery-chords.py'].includes(program) && onlyInFullRun) ||
+        (!isInCi && spawnSync(command, probe).status !== 0 && `${command} or a library is missing`),
     }, async () => {
       const ports = cluster.nodes.slice(0, 2).map((node) => String(node.rpcPort));
       const { stderr } = await run(command, [`${programs}${program}`, ...ports], { timeout: 60_000 });

@@ -21,7 +21,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { type Clock, systemClock } from '@dcache/base';
 import { Client } from '@dcache/client';
-import { eventually, freePort, temporaryDirectory } from '@dcache/testing';
+import { eventually, freePort, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { Server } from 'dcache';
 import { dcacheBin, http, Node, run } from '../support/harness.js';
 
@@ -106,7 +106,7 @@ test('a broken configuration file, or an unknown key in one, ends the program wi
   }
 });
 
-test('a data directory of another cluster ends the program, and is not changed', async () => {
+test('a data directory of another cluster ends the program, and is not changed', { skip: onlyInFullRun }, async () => {
   const data = ['--in-memory=false', '--data-dir', join(folder, 'data')];
   const stray = await Node.create('stray', data);
   try {

@@ -3,7 +3,7 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { eventually, freePort, temporaryDirectory } from '@dcache/testing';
+import { eventually, freePort, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { clientBin, dcacheBin, http, Node, run } from '../support/harness.js';
 
 let node: Node;
@@ -108,7 +108,9 @@ test('a page of another origin may not write', async () => {
   assert.equal((await node.get('evil')).status, 404);
 });
 
-test('a join address that does not respond is reported, and tried until a node responds', async () => {
+test('a join address that does not respond is reported, and tried until a node responds', {
+  skip: onlyInFullRun,
+}, async () => {
   const [late, early] = [await Node.create('late'), await Node.create('early')];
   early.start('--join', late.serfAddress);
   try {

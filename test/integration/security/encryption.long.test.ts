@@ -11,7 +11,7 @@ import { type TestContext, test } from 'node:test';
 import { connect as connectTls } from 'node:tls';
 import { pathToFileURL } from 'node:url';
 import { inspect } from 'node:util';
-import { eventually, freePort, temporaryDirectory } from '@dcache/testing';
+import { eventually, freePort, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { type EmbeddedOptions, type EmbeddedRedis, embedRedis } from 'dcache/embedded';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
@@ -153,7 +153,9 @@ test('with a secret, neither the traffic nor the logs show a key, a value or the
   );
 });
 
-test('without encryption, the same observer finds the marker of each path', { skip }, async (t) => {
+test('without encryption, the same observer finds the marker of each path', {
+  skip: onlyInFullRun || skip,
+}, async (t) => {
   const { traffic } = await observe(t, false);
   assert.deepEqual(
     paths.filter((path) => traffic.includes(marker(path))),

@@ -3,6 +3,7 @@ import { after, test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { SeededRandom } from '@dcache/base';
+import { onlyInFullRun } from '@dcache/testing';
 import { type Cache, createCache } from '../cache.js';
 
 setFlagsFromString('--expose-gc');
@@ -44,13 +45,17 @@ const values: Readonly<Record<string, () => unknown>> = {
   'texts with one wide character': () => `${++lastId} €`.padEnd(5_000),
 };
 
+const inGate = ['rows with dates', 'small objects', 'integers', 'maps and sets', 'buffers'];
+
 // All caches stay until the end. V8's background compiler can hold a closed one for any time, and it would be freed during
 // the next measurement. `node --concurrent-recompilation-delay=300` shows that.
 const caches: Cache[] = [];
 after(() => Promise.all(caches.map((cache) => cache.close())));
 
 for (const [what, make] of Object.entries(values))
-  test(`a cache full of ${what} takes the memory that the manual plans`, async (context) => {
+  test(`a cache full of ${what} takes the memory that the manual plans`, {
+    skip: !inGate.includes(what) && onlyInFullRun,
+  }, async (context) => {
     const maxBytes = 6_000_000;
     const cache = await createCache({ maxBytes });
     caches.push(cache);

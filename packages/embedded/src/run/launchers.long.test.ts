@@ -45,13 +45,16 @@ type Case = readonly [launcher: keyof typeof launchers, command: string, stop: S
 const usualCases: readonly Case[] = [
   ['supervisor', 'npm start', 'SIGTERM to all'],
   ['supervisor', 'npm start', 'SIGKILL'],
+  ['container', 'npm start', 'SIGTERM'],
+  ['terminal', 'npm start', 'Ctrl-C'],
+  ['npm', 'node app.mjs', 'SIGTERM'],
+];
+
+const scriptCases: readonly Case[] = [
   ['supervisor', 'sh plain.sh', 'SIGINT'],
   ['supervisor', 'sh trap.sh', 'SIGTERM'],
   ['supervisor', 'bash cleanup.sh', 'SIGTERM'],
   ['supervisor', 'npm run steps', 'SIGTERM'],
-  ['container', 'npm start', 'SIGTERM'],
-  ['terminal', 'npm start', 'Ctrl-C'],
-  ['npm', 'node app.mjs', 'SIGTERM'],
 ];
 
 function allCases(): Case[] {
@@ -129,7 +132,9 @@ describe('the signal arrives once, and the last write is saved', {
   skip: process.platform !== 'linux',
 }, () => {
   const hasContainers = works(`${container} true`);
-  const cases = new Map([...usualCases, ...(isFullRun ? allCases() : [])].map((one) => [one.join(', '), one]));
+  const cases = new Map(
+    [...usualCases, ...(isFullRun ? [...scriptCases, ...allCases()] : [])].map((one) => [one.join(', '), one]),
+  );
   for (const [name, one] of cases)
     if (one[0] !== 'container' || hasContainers) test(name, { timeout: 120_000 }, (t) => check(t, one));
 });

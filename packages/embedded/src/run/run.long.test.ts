@@ -5,7 +5,7 @@ import { existsSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { dcacheBin, eventually, freePort, temporaryDirectory } from '@dcache/testing';
+import { dcacheBin, eventually, freePort, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 
 const cwd = temporaryDirectory('dcache-run-');
 
@@ -143,7 +143,9 @@ describe('dcache run', { concurrency: 3, skip: process.platform === 'win32' }, (
     assert.deepEqual([await one.ended, one.out], [125, 'OK\n']);
   });
 
-  test('a clean shutdown after an earlier failover keeps the exit code of the command', async (t) => {
+  test('a clean shutdown after an earlier failover keeps the exit code of the command', {
+    skip: onlyInFullRun,
+  }, async (t) => {
     const env = { DCACHE_BACKUP: pathToFileURL(join(cwd, 'failover')).href, DCACHE_SECRET: 's'.repeat(16) };
     const flags = ['--discovery=backup', '--listen=127.0.0.1:0', '--backup-takeover=3s'];
     const code = `console.log(await redis.ping());

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { onlyInFullRun } from '@dcache/testing';
 import { hasSerf } from './lab.js';
 import { runSuite } from './suite.js';
 
@@ -7,7 +8,9 @@ const isThere = await hasSerf();
 const mustBeThere = process.env['DCACHE_CI'] !== undefined;
 
 test('real Serf agents and our nodes form one pool (the quick part of npm run interop -- serf)', {
-  skip: isThere || mustBeThere ? false : 'the serf program is not on the PATH (Debian: apt install serf)',
+  skip:
+    onlyInFullRun ||
+    (isThere || mustBeThere ? false : 'the serf program is not on the PATH (Debian: apt install serf)'),
 }, async () => {
   assert.ok(isThere, 'DCACHE_CI is set, so the serf program must be on the PATH');
   const results = await runSuite('quick', () => {});

@@ -15,7 +15,7 @@ for (const [story, seeds, name] of [
   ['catchUp', 3, 'an aged node that has missed more than the history gets all keys again'],
   ['fill', 3, 'all aged nodes keep the result of a slow filler or update, unless its key has changed'],
 ] as const)
-  test(name, async () => {
+  test(name, { skip: story === 'joinLater' && onlyInFullRun }, async () => {
     const open = openOf(await bcacheWith(smallTable));
     for (let seed = 0; seed < seedCount(seeds); seed++)
       assert.deepEqual(await new AgedPool(seed, open)[story](), [], `seed ${seed}`);
@@ -66,7 +66,7 @@ for (const [bug, ...changes] of [
   ['updates that have left the history are ignored', ['stamp > unseen.unknownUpTo', 'true']],
   ['the overflow raises no floors', ['this.#foldIntoFloor(hash, stamp);', '']],
 ] as const)
-  test(`the simulation of forgetting nodes finds a planted bug: ${bug}`, async () => {
+  test(`the simulation of forgetting nodes finds a planted bug: ${bug}`, { skip: onlyInFullRun }, async () => {
     const { Replica } = await bcacheWith(...changes);
     for (let seed = 0; seed < 100; seed++) if (runForgetting(seed, Replica).length > 0) return;
     assert.fail('no seed has found it');

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seedCount } from '@dcache/testing';
+import { onlyInFullRun, seedCount } from '@dcache/testing';
 import { AsyncNamespace, Cache } from 'bcache';
 import { smallTable } from '#test/bcache-aged-pool.js';
 import { type Incident, Lifetime } from '#test/bcache-lifetime.js';
@@ -66,7 +66,7 @@ for (const [bug, incidents, fault, ...changes] of [
     ['dot <= sharedUpTo', 'false'],
   ],
 ] as const)
-  test(`the simulation of all methods finds a planted bug: ${bug}`, async () => {
+  test(`the simulation of all methods finds a planted bug: ${bug}`, { skip: onlyInFullRun }, async () => {
     const open = openOf(await bcacheWith(smallTable, ...changes));
     for (let seed = 0; seed < 20; seed++) if ((await new Lifetime(seed, open).run(incidents))[fault] > 0) return;
     assert.fail('no seed has found it');

@@ -1,14 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { recencyEvictionLevel } from '@dcache/protocol';
-import { seedCount } from '@dcache/testing';
+import { onlyInFullRun, seedCount } from '@dcache/testing';
 import { cacheMutations } from './replica.js';
 import { simulateCache } from './run.js';
 
 const policies = ['sieve', 's3fifo', 'fifo', 'none'] as const;
 
 for (const eviction of policies)
-  test(`${eviction}: three replicas with random writes and expiry have equal states at equal indexes, also after a snapshot and a power failure`, async () => {
+  test(`${eviction}: three replicas with random writes and expiry have equal states at equal indexes, also after a snapshot and a power failure`, {
+    skip: eviction === 'sieve' && onlyInFullRun,
+  }, async () => {
     for (let seed = 1; seed <= seedCount(2); seed++) {
       const result = await simulateCache({ seed, eviction });
       assert.equal(result.violation, undefined, `seed ${seed}: ${result.violation?.message}`);
@@ -30,7 +32,7 @@ for (const mutation of cacheMutations)
     assert.equal(violation?.check, 'state-machine-safety', violation?.message);
   });
 
-test('a seed always gives the same run, and another seed a different one', async () => {
+test('a seed always gives the same run, and another seed a different one', { skip: onlyInFullRun }, async () => {
   const [one, again, other] = [
     await simulateCache({ seed: 7 }),
     await simulateCache({ seed: 7 }),

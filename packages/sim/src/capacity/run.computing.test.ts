@@ -5,7 +5,7 @@ import { apart } from '#test/runs.js';
 
 test('the options of all instances apply, and a node stays within a small volume', async () => {
   const happened = new Set<string>();
-  for (let seed = 1; seed <= seedCount(300, 12); seed++) {
+  for (let seed = 1; seed <= seedCount(300, 9); seed++) {
     const { violation, summary } = await apart('simulateCapacity', { seed });
     assert.equal(violation, undefined, `replay: npm run sim -- --capacity --from ${seed} --seeds 1`);
     for (const name of summary.counts.keys()) happened.add(name);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isFullRun, seedCount } from '@dcache/testing';
+import { isFullRun, onlyInFullRun, seedCount } from '@dcache/testing';
 import { apart } from '#test/runs.js';
 import { type Case, enumerate } from './choices.js';
 
@@ -19,8 +19,12 @@ async function promised(seed: number, state: Case = {}): Promise<number> {
 }
 
 test('a generated cluster survives as many failures as its status promises, in each combination', async () => {
-  for (let seed = 1; seed <= seedCount(500, 8); seed++) await promised(seed);
+  for (let seed = 1; seed <= seedCount(500, 3); seed++) await promised(seed);
 });
+
+/** These states have many combinations of victims, or long runs. */
+const isExpensive = (state: Case): boolean =>
+  state['flaw'] === 'store outage' || (state['backups'] === 'one missing' && state['size'] === '5');
 
 const usual = { disk: 'true', backups: 'shared', role: 'follower', flaw: 'none', 'second flaw': 'none' };
 for (const [state, figure] of [
@@ -37,7 +41,9 @@ for (const [state, figure] of [
   [{ size: '5', backups: 'one missing', flaw: 'only one reaches the store', role: 'leader' }, 2],
   [{ size: '5', backups: 'none', flaw: 'hung disk' }, 1],
 ] as const)
-  test(`the status promises ${figure} for ${JSON.stringify(state)}`, async () => {
+  test(`the status promises ${figure} for ${JSON.stringify(state)}`, {
+    skip: isExpensive(state) && onlyInFullRun,
+  }, async () => {
     assert.equal(await promised(1, { ...usual, ...state }), figure);
   });
 
@@ -48,7 +54,9 @@ for (const episode of ['separate backups', 'return after a takeover'])
       await enumerate(async (given) => {
         const { violation, choices } = await apart('simulateFailover', { seed: ++seed, episode, case: given });
         assert.equal(violation, undefined, `${violation?.message}; seed ${seed} of ${JSON.stringify(given)}`);
-        return choices.filter(({ name }) => !['readsAtLease', 'database', 'protocol'].includes(name));
+        const varied = choices.filter(({ name }) => !['readsAtLease', 'database', 'protocol'].includes(name));
+        // In the gate, the seed makes the earlier choices, which describe the site.
+        return isFullRun ? varied : varied.slice(-2);
       });
   });
 

@@ -66,7 +66,7 @@ function replayOf(episode: string, given: Case, seed: number): string {
 test('with a backup, somebody serves, one history goes on, and no write is lost silently', async () => {
   const happened = new Set<string>();
   const failures: string[] = [];
-  for (let seed = 1; seed <= seedCount(1_000, 25); seed++) {
+  for (let seed = 1; seed <= seedCount(1_000, 10); seed++) {
     const { violation, summary } = await apart('simulateFailover', { seed });
     if (violation) failures.push(`${violation.message}; replay: npm run sim -- --backups --from ${seed} --seeds 1`);
     for (const name of summary.counts.keys()) happened.add(name);

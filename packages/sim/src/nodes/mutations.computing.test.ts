@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { onlyInFullRun } from '@dcache/testing';
 import { runsApart } from '#test/runs.js';
 import type { Check } from '../violation.js';
 import type { DriverMutation } from './mutation.js';
@@ -40,7 +41,7 @@ test('a node without a disk that returns with its old id is detected (pitfall 24
   await isFound('reuse-identity', 10, checks, { size: 3, isDurable: false });
 });
 
-test('a read on a leader without a barrier is detected as stale (pitfall 8)', async () => {
+test('a read on a leader without a barrier is detected as stale (pitfall 8)', { skip: onlyInFullRun }, async () => {
   await isFound('read-without-barrier', 40, ['linearizability'], { size: 3, faults: ['isolate', 'heal', 'split'] });
 });
 
@@ -48,7 +49,9 @@ test('a read on any node without a barrier is detected as stale', async () => {
   await isFound('read-at-followers', 10, ['linearizability'], {});
 });
 
-test('a write that takes effect twice after a repetition is detected (pitfall 19)', async () => {
+test('a write that takes effect twice after a repetition is detected (pitfall 19)', {
+  skip: onlyInFullRun,
+}, async () => {
   // Faults that lose responses.
   const faults = ['isolate', 'crash', 'lag', 'heal'] as const;
   await isFound('apply-retries-twice', 60, ['linearizability'], { faults });
@@ -60,7 +63,9 @@ test('a published message that is sent twice is detected', async () => {
   await isFound('publish-again', 20, ['messages'], {});
 });
 
-test('stale lease reads are detected if the clock speeds differ much more than leases allow', async () => {
+test('stale lease reads are detected if the clock speeds differ much more than leases allow', {
+  skip: onlyInFullRun,
+}, async () => {
   await isFound('lease-with-wild-clocks', 100, ['linearizability', 'lease'], {
     durationMs: 40_000,
     faultEveryMs: 3_000,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { eventually, seedCount, turn } from '@dcache/testing';
+import { eventually, onlyInFullRun, seedCount, turn } from '@dcache/testing';
 import { counted, hold, runApart, sum } from '#test/runs.js';
 import { aheadEvents, aheadRuns } from './ahead-of-disk.js';
 import { lossFaults } from './faults.js';
@@ -24,13 +24,13 @@ test('planned changes of the leader lose no message and disconnect no subscriber
 });
 
 test('a paused follower does not delay the messages of other nodes', async () => {
-  const summaries = await hold(10, { size: 5, faults: ['pause'], faultEveryMs: 6_000 });
+  const summaries = await hold(seedCount(10, 3), { size: 5, faults: ['pause'], faultEveryMs: 6_000 });
   assert.ok(counted(summaries, 'message beside a paused node') > 0);
 });
 
 test('a full disk does not delay the messages that follow a subscription change', async () => {
   const options = { size: 3, isDurable: true, isRestless: false, faults: ['full-one'] } as const;
-  const summaries = await hold(5, { ...options, durationMs: 30_000, faultEveryMs: 30_000 });
+  const summaries = await hold(seedCount(5, 2), { ...options, durationMs: 30_000, faultEveryMs: 30_000 });
   assert.equal(counted(summaries, 'message delayed by a disk'), 0);
 });
 
@@ -50,12 +50,12 @@ test('while all clocks are right, no TTL ends early after pauses, suspensions an
 });
 
 test('twenty-five nodes in three zones keep all guarantees while half of them are replaced at once', async () => {
-  const summaries = await hold(seedCount(25, 2), { size: 25 });
+  const summaries = await hold(seedCount(25, 1), { size: 25 });
   assert.ok(counted(summaries, 'departure') > 2 * summaries.length);
 });
 
 test('a cluster in memory continues after a majority has restarted, but not after partitions or pauses', async () => {
-  const summaries = await hold(25, { isDurable: false, faults: lossFaults });
+  const summaries = await hold(seedCount(25, 10), { isDurable: false, faults: lossFaults });
   for (const event of ['renewal', 'paused majority', 'split'])
     assert.ok(counted(summaries, event) >= summaries.length / 5, event);
   assert.ok(counted(summaries, 'recovery') > counted(summaries, 'renewal'), 'half of the voters keep the data');
@@ -84,7 +84,7 @@ test('a run takes at least a minute, with 500 operations and 10 faults', async (
   }
 });
 
-test('a run with many unknown outcomes can be checked', async () => {
+test('a run with many unknown outcomes can be checked', { skip: onlyInFullRun }, async () => {
   const blackouts = { size: 3, isDurable: true, isRestless: false, faults: ['blackout', 'disk'] } as const;
   const summaries = await hold(3, { ...blackouts, durationMs: 400_000, faultEveryMs: 500 });
   assert.ok(counted(summaries, 'new accounts') > 0, 'too few outcomes were unknown');
@@ -107,7 +107,7 @@ test('a failed sync ends the process and loses no acknowledged data; with a full
 test('while a majority has free disk space, no write is refused because of a full disk: the leader is replaced (pitfall 5)', async () => {
   // With two voters during a replacement, there would be no majority without the full node.
   const still = { size: 3, isDurable: true, isRestless: false, durationMs: 40_000 };
-  const summaries = await hold(4, { ...still, faults: ['full-one', 'full-one', 'transfer'] });
+  const summaries = await hold(seedCount(4, 2), { ...still, faults: ['full-one', 'full-one', 'transfer'] });
   const told = (code: 'disk-full' | 'handing-over'): number =>
     summaries.reduce((total, summary) => total + (summary.told[code] ?? 0), 0);
   assert.equal(told('disk-full'), 0);

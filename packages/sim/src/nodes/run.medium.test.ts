@@ -1,10 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { onlyInFullRun } from '@dcache/testing';
 import { counted, hold, runApart } from '#test/runs.js';
 import { simulateDriver } from './run.js';
 
 // Longer runs and more seeds are in `run.computing.test.ts`.
-test('complete nodes keep their guarantees in a short run, with pipelines and messages', async () => {
+test('complete nodes keep their guarantees in a short run, with pipelines and messages', {
+  skip: onlyInFullRun,
+}, async () => {
   const summaries = await hold(1, { size: 7, hasPipelines: true, durationMs: 5_000 });
   assert.ok(counted(summaries, 'pipeline checked') > 0);
 });

@@ -11,6 +11,7 @@ import {
   type UpdateCommand,
   UpdateType,
 } from '@dcache/protocol';
+import { onlyInFullRun } from '@dcache/testing';
 import { Machine } from '#test/state-machine.js';
 import { isDerivation } from './derived-items.js';
 
@@ -121,7 +122,9 @@ const add = (key: string, text: string): Command =>
     ? change(list, key, { type: ItemsOperationType.insert, at: 0, elements: [utf8(text)] })
     : change(key.startsWith('s') ? members : sortedSet, key, put([item(utf8(text))]));
 
-test('a prepared update has the same effect as another one, also if its collections have changed since', () => {
+test('a prepared update has the same effect as another one, also if its collections have changed since', {
+  skip: onlyInFullRun,
+}, () => {
   const random = new SeededRandom(11);
   for (const update of updates) {
     for (const changesSource of [false, true]) {

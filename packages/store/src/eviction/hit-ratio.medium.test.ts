@@ -27,7 +27,7 @@ const adaptation = adaptationWorkloads(capacity, 12);
 
 for (const eviction of ['s3fifo', 'volatile'] as const)
   test(`${eviction} stays close to exact LRU on generated workloads`, () => {
-    const gains = Array.from({ length: seedCount(100, 8) }, (_, at) => {
+    const gains = Array.from({ length: seedCount(100, 3) }, (_, at) => {
       const { name, requests } = new GeneratedWorkload(at + 1);
       const ours = hitPercent(measuredStore(new Store({ seed, eviction, maxBytes: generatedCacheBytes })), requests);
       const gain = ours - hitPercent(exactLru(generatedCacheBytes), requests);
