@@ -49,7 +49,7 @@ export class Outbox {
   readonly #receivers = new Map<string, Receiver>();
   /** The last known number of subscribers of the shared channel, including this node. */
   subscribers = 0;
-  /** The checks since the last part on the shared channel at which broadcasts were waiting. */
+  /** The checks since the last turn on the shared channel at which broadcasts were waiting. */
   #idleChecks = 0;
   #cancelCheck: (() => void) | undefined;
 
@@ -95,8 +95,8 @@ export class Outbox {
 
   /** Call this for each part on the shared channel, including this node's own. */
   observe(sender: string, part: Part): void {
-    this.#shared.observe(sender, part);
-    this.#idleChecks = 0;
+    // Small writes need no turn, so they do not show that the queue is moving.
+    if (this.#shared.observe(sender, part)) this.#idleChecks = 0;
     if (!this.#shared.isEmpty) this.#drain();
   }
 
@@ -133,8 +133,13 @@ export class Outbox {
     return budgetBytes / (this.#receivers.size + 1);
   }
 
+  /** A peer lags if it has acknowledged less than this. */
+  get #minPosition(): number {
+    return this.#shared.sentPosition - maxLagShares * this.#shareBytes;
+  }
+
   #laggingPeers(): Receiver[] {
-    const minPosition = this.#shared.sentPosition - maxLagShares * this.#shareBytes;
+    const minPosition = this.#minPosition;
     return [...this.#receivers.values()].filter(({ sharedPosition }) => sharedPosition < minPosition);
   }
 
@@ -143,6 +148,8 @@ export class Outbox {
       const laggingPeers = this.#laggingPeers();
       if (!this.#canShare(laggingPeers)) this.#moveBroadcastsToLanes();
       else if (laggingPeers.length === 0) this.#shared.drain(this.#shareBytes, this.#receivers.size + 1);
+      // The share shrinks when members join, so a peer can lag without having been asked.
+      else if (this.#shared.probedPosition < this.#minPosition) this.#shared.probe();
     }
     this.#drainLanes();
     if (!this.#shared.isEmpty) this.#scheduleCheck();

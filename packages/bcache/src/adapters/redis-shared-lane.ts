@@ -77,12 +77,14 @@ export class SharedLane {
     return this.#queue.splice(0);
   }
 
-  /** Call this for each part on the shared channel, including this node's own. */
-  observe(sender: string, { position, size, offset, bytes }: Part): void {
+  /** Call this for each part on the shared channel, including this node's own. Returns whether it used a turn. */
+  observe(sender: string, { position, size, offset, bytes }: Part): boolean {
     const end = offset + bytes.length;
+    const hadTurn = this.#isAtFront(sender);
     this.#waitingSenders.delete(sender);
     if (end < size) this.#waitingSenders.add(sender);
     if (sender === this.#instance) this.#echoedPosition = position + (end < size ? end : end + envelopeBytes);
+    return hadTurn;
   }
 
   forget(sender: string): void {
@@ -134,7 +136,11 @@ export class SharedLane {
   }
 
   get #hasTurn(): boolean {
-    return this.#hasEcho && [...this.#waitingSenders].indexOf(this.#instance) < concurrentTurns;
+    return this.#hasEcho && this.#isAtFront(this.#instance);
+  }
+
+  #isAtFront(sender: string): boolean {
+    return this.#waitingSenders.has(sender) && [...this.#waitingSenders].indexOf(sender) < concurrentTurns;
   }
 
   /** Publishes up to `maxBytes` of the first message. Returns whether that completed it. */

@@ -314,6 +314,55 @@ test('senders that freeze while they have a turn delay the others by less than a
   assert.deepEqual(b.lengths, [300_000]);
 });
 
+test('the small writes of others do not keep the turns of frozen senders alive', async () => {
+  const pool = new Pool();
+  const frozen = pool.client();
+  const senders: Node[] = [];
+  for (const id of ['c', 'd']) senders.push(await pool.start(id, frozen, new HandClock()));
+  const [a, b] = [await pool.start('a'), await pool.start('b')];
+  for (const { bus } of senders) bus.broadcast(new Uint8Array(mebibyte));
+  frozen.isFrozen = true;
+  a.bus.broadcast(new Uint8Array(450_000));
+  for (let i = 0; i < 9; i++) {
+    b.bus.broadcast(new Uint8Array(1));
+    await setImmediate();
+    pool.clock.pass(100);
+  }
+  await setImmediate();
+  assert.deepEqual(b.lengths, [450_000]);
+});
+
+test('instances that join after a large write do not hold up the next messages', async () => {
+  const pool = new Pool();
+  const [a, b] = [await pool.start('a'), await pool.start('b')];
+  a.bus.broadcast(new Uint8Array(900_000));
+  for (const id of ['c', 'd', 'e']) await pool.start(id);
+  a.bus.broadcast(new Uint8Array(1));
+  await setImmediate();
+  assert.deepEqual(b.lengths, [900_000, 1]);
+});
+
+test('broadcasts stay whole and in order when they move to a queue for each peer and back', async () => {
+  const pool = new Pool();
+  const frozen = pool.client();
+  const [a, b] = [await pool.start('a'), await pool.start('b')];
+  const c = await pool.start('c', frozen, new HandClock());
+  frozen.isFrozen = true;
+  a.bus.broadcast(new Uint8Array(4 * mebibyte));
+  await setImmediate();
+  // Queue the first message for each peer, and lose the slow peer before the other one has received it.
+  pool.clock.pass(900);
+  frozen.isFrozen = false;
+  const stopped = c.bus.stop(1_000);
+  while (a.bus.members().length > 2) await Promise.resolve();
+  for (const length of [1, 2]) a.bus.broadcast(new Uint8Array(length));
+  await stopped;
+  await setImmediate();
+  a.bus.broadcast(new Uint8Array(3));
+  await setImmediate();
+  assert.deepEqual(b.lengths, [4 * mebibyte, 1, 2, 3]);
+});
+
 test('a sender whose request for a turn is lost asks again', async (context) => {
   const pool = new Pool();
   const [a, b] = [await pool.start('a'), await pool.start('b')];

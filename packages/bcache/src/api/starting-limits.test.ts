@@ -72,6 +72,15 @@ test('later writes to unopened namespaces add at most maxBytes, and displace not
   assert.deepEqual(errors, []);
 });
 
+test('a write that is dropped for an unopened namespace removes the value that it replaces', async (context) => {
+  const { old, cache } = await joined(context, { maxBytes: 20_000 });
+  for (let i = 0; i < 30; i++) old.namespace('sessions').set(`s${i}`, 'x'.repeat(1_000));
+  old.set('k0', 'last');
+  await until('the writes have arrived', () => cache.get('k0') === 'last');
+  const sessions = cache.namespace('sessions', { maxKeys: 1_000 });
+  assert.deepEqual([sessions.get('s0'), sessions.get('s29')], ['x'.repeat(1_000), undefined]);
+});
+
 test('the time to open a namespace begins when the node is ready, however long that takes', async (context) => {
   const hub = new MemoryHub();
   const clock = new HandClock();
