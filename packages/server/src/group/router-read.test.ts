@@ -11,9 +11,10 @@ import {
   ReadLevel,
   UpdateType,
 } from '@dcache/protocol';
+import { NotAppendedError } from '@dcache/protocol/commands';
 import { asValue } from '@dcache/state';
 import { Store } from '@dcache/store';
-import { until } from '@dcache/testing';
+import { turn, until } from '@dcache/testing';
 import { make, set } from '#test/router.js';
 
 test('a linearizable read waits for a barrier and then sees everything that was applied meanwhile', async () => {
@@ -153,4 +154,15 @@ test('a collection is read as JSON, unless it is too large for one answer', asyn
     return true;
   });
   assert.throws(() => asValue(store.get(utf8('large'))), { code: 'too-large' });
+});
+
+test('a stuck node retries a read, unless its disk hangs', async () => {
+  for (const hasHungDisk of [false, true]) {
+    const { log, clock, router } = make({ whyStuck: () => 'it is behind', failsReadsEarly: () => hasHungDisk });
+    log.barrierFailures.push(new NotAppendedError('the barrier has timed out'));
+    const outcome = router.read(utf8('a')).catch((error: DcacheError) => error.code);
+    await turn(5);
+    clock.pass(1_000);
+    assert.deepEqual([await outcome, log.barriers], hasHungDisk ? ['not-ready', 1] : [undefined, 2]);
+  }
 });

@@ -1,0 +1,57 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { utf8 } from '@dcache/base';
+import { HandClock, turn } from '@dcache/testing';
+import { TestCluster, type TextNode } from '#test/cluster.js';
+import type { NodeId } from './core/message.js';
+import { type LogStorage, MemoryStorage } from './log/storage.js';
+import type { RaftNodeOptions } from './options.js';
+
+/** A cluster on a manual clock, whose disks need the given time for each write. Its election timeout is 300 ms. */
+class DelayedCluster extends TestCluster {
+  readonly clock = new HandClock();
+  readonly writeMs = new Map<NodeId, number>();
+
+  override start(id: NodeId, options: Partial<RaftNodeOptions<string | undefined>> = {}): Promise<TextNode> {
+    const storage: LogStorage = new MemoryStorage();
+    const append = storage.append.bind(storage);
+    storage.append = (entries, hardState) => {
+      void append(entries, hardState);
+      const ms = this.writeMs.get(id);
+      return ms ? new Promise((resolve) => this.clock.after(ms, resolve)) : undefined;
+    };
+    return super.start(id, { ...options, clock: this.clock }, storage);
+  }
+
+  async tick(): Promise<void> {
+    this.clock.pass(10);
+    await turn(5);
+  }
+
+  /** Advances the clock until the promise has settled. */
+  async during<T>(promise: Promise<T>): Promise<T> {
+    let isSettled = false;
+    void Promise.allSettled([promise]).then(() => {
+      isSettled = true;
+    });
+    while (!isSettled) await this.tick();
+    return promise;
+  }
+}
+
+test('a leader with a hung disk hands over only to voters that can store their votes in time', async () => {
+  for (const [followerMs, handsOver] of [
+    [20, true],
+    [1_000, false],
+  ] as const) {
+    const cluster = new DelayedCluster();
+    const leader = await cluster.during(cluster.bootstrap(3));
+    const { term } = leader.status();
+    cluster.writeMs.set(1, 5_000).set(2, followerMs).set(3, followerMs);
+    leader.propose(utf8('a=1')).catch(() => {});
+    for (let i = 0; i < 150; i++) await cluster.tick();
+    const hasHandedOver = [2, 3].some((id) => cluster.node(id).status().term > term);
+    await cluster.during(cluster[Symbol.asyncDispose]());
+    assert.equal(hasHandedOver, handsOver, `writes of ${followerMs} ms`);
+  }
+});
