@@ -3,8 +3,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { timeoutScale } from '@dcache/base';
 import { DcacheError, type ErrorCode } from '@dcache/protocol/commands';
-import { turn } from '@dcache/testing';
+import { turn, until } from '@dcache/testing';
 import { HandNode, handSocket } from '#test/hand-node.js';
+import type { RespConnection } from './connection.js';
 import type { RespApiOptions } from './resp-api.js';
 
 /** The seconds without a leader after which a node sends clients away. */
@@ -21,13 +22,16 @@ function servingNode(options: Partial<RespApiOptions> = {}) {
   };
   const connect = () => {
     const { socket, send, replies } = handSocket();
-    api.accept(socket);
+    // The API tells a socket of an I/O thread about its connection.
+    const relayed = Object.assign(socket, { respConnection: undefined as RespConnection | undefined });
+    api.accept(relayed);
     const fail = async (code: ErrorCode = 'no-leader'): Promise<void> => {
       await send('SET a 1');
       await node.fail(new DcacheError(code, 'why'));
       await turn(10);
     };
-    return { send, fail, seen: () => `${replies()}${socket.writableEnded ? ' closed' : ''}`.trim() };
+    const isPlainAndIdle = (): boolean => relayed.respConnection!.isPlainAndIdle;
+    return { send, fail, isPlainAndIdle, seen: () => `${replies()}${socket.writableEnded ? ' closed' : ''}`.trim() };
   };
   return { node, state, pass, connect };
 }
@@ -64,6 +68,59 @@ test('a started write gets its reply before the connection closes, and a later o
   assert.equal(client.seen(), '-CLUSTERDOWN');
   await node.commitAll();
   assert.deepEqual([client.seen(), node.entries], ['-CLUSTERDOWN :1 closed', 2]);
+});
+
+test('the writes behind a failed one are rejected before the close, so that no client resends them', async () => {
+  for (const laterCount of [1, 1_000]) {
+    const { node, state, pass, connect } = servingNode();
+    const client = connect();
+    state.canServe = false;
+    await pass(1);
+    await client.fail();
+    await client.send('SET job 1');
+    await pass(outageSeconds);
+    await client.send(...Array.from({ length: laterCount }, () => 'RPUSH queue job'));
+    while (node.pending.length > 0) await node.fail(new DcacheError('no-leader', 'why'));
+    await until('the connection closes', () => client.seen().endsWith('closed'));
+    assert.equal(client.seen().match(/-[A-Z]+/g)!.length, 2 + laterCount);
+  }
+});
+
+test('commands that wait for the close run if the node recovers first', async () => {
+  const { node, state, pass, connect } = servingNode();
+  const client = connect();
+  state.canServe = false;
+  await pass(1);
+  await client.fail();
+  await client.send('INCR n');
+  await pass(outageSeconds);
+  await client.send('INCR n');
+  state.canServe = true;
+  await node.commitAll();
+  assert.equal(client.seen(), '-CLUSTERDOWN :1 :2');
+});
+
+test('a client that relied on WATCH during the outage stays once the node has recovered', async () => {
+  const { state, pass, connect } = servingNode();
+  const client = connect();
+  await client.send('WATCH a');
+  state.canServe = false;
+  await pass(outageSeconds);
+  await client.fail();
+  state.canServe = true;
+  await pass(120);
+  assert.equal(client.seen(), '+OK -CLUSTERDOWN');
+});
+
+test('an I/O thread does not get a failed connection back until the outage ends', async () => {
+  const { state, pass, connect } = servingNode();
+  const client = connect();
+  state.canServe = false;
+  await pass(1);
+  await client.fail();
+  assert.equal(client.isPlainAndIdle(), false);
+  state.canServe = true;
+  assert.equal(client.isPlainAndIdle(), true);
 });
 
 test('a client that relies on WATCH finishes its transaction first', async () => {

@@ -71,11 +71,3 @@ export function dismissWaitingClients(server: RespServer): void {
     else if (client.waiting && !server.outage?.checkTransient()) client.dismiss();
   }
 }
-
-/**
- * Disconnects a client that this node's outage has failed, after its pending replies. A Kubernetes Service sends only new
- * connections to other nodes, and Redis clients keep theirs for days.
- */
-export function dismissIfServedElsewhere(client: RespClient): void {
-  if (!client.isHttpRequest && client.server.isolation.isServedElsewhere(client)) client.dismiss();
-}

@@ -74,10 +74,16 @@ export class IsolationMonitor {
     this.#notifyClients();
   }
 
-  /** Whether a command of the client has failed in the current outage, and a new connection would reach a better node. */
-  isServedElsewhere({ connectedAtMs, failedAtMs }: { connectedAtMs: number; failedAtMs: number }): boolean {
-    if (!this.#isOutageLocal || this.#canServe()) return false;
-    return failedAtMs > this.#lastServedAtMs && connectedAtMs < this.#lastServedAtMs + maxReroutingMs;
+  /** Whether a command of the client has failed in the current outage. */
+  hasFailed({ failedAtMs }: { failedAtMs: number }): boolean {
+    return failedAtMs > this.#lastServedAtMs && !this.#canServe();
+  }
+
+  /** Whether the client `hasFailed`, and a new connection would reach a better node. */
+  isServedElsewhere(client: { connectedAtMs: number; failedAtMs: number }): boolean {
+    return (
+      this.#isOutageLocal && this.hasFailed(client) && client.connectedAtMs < this.#lastServedAtMs + maxReroutingMs
+    );
   }
 
   /** Whether the node is isolated or stuck. Becomes false as soon as it can serve again. */

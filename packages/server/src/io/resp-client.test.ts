@@ -3,10 +3,10 @@ import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { test } from 'node:test';
 import { silentLogger } from '@dcache/base';
-import { defaultLimits } from '@dcache/protocol';
+import { DcacheError, defaultLimits } from '@dcache/protocol';
 import { RespThread } from '@dcache/redis/thread';
 import type { StoredValue } from '@dcache/store';
-import { HandClock, until } from '@dcache/testing';
+import { HandClock, turn, until } from '@dcache/testing';
 import { ClientResources } from '../api/client-resources.js';
 import { RequestMetrics } from '../observe/metrics-requests.js';
 import { InputGuard } from '../security/input-guard.js';
@@ -23,12 +23,16 @@ const value: StoredValue = {
 };
 const get = Buffer.from('*2\r\n$3\r\nGET\r\n$3\r\nkey\r\n');
 
-function threadWith(resources: ClientResources, clock: HandClock, onRelay: (id: number) => void): RespThread {
+function threadWith(
+  resources: ClientResources,
+  clock: HandClock,
+  onRelay: (id: number) => void,
+  { write, targets = [] }: { write?: () => Promise<unknown>; targets?: RelayTarget[] } = {},
+): RespThread {
   const plain = (target: RelayTarget): void => target.onIdle?.(0, { version: 2, canWrite: true });
-  let lastId = 0;
   const link = {
     open: (_: unknown, target: RelayTarget) => {
-      const id = ++lastId;
+      const id = targets.push(target);
       setImmediate(() => plain(target));
       return id;
     },
@@ -38,7 +42,7 @@ function threadWith(resources: ClientResources, clock: HandClock, onRelay: (id: 
   } as unknown as MainLink;
   return new RespThread({
     ...{ resources, limits: defaultLimits, state: SharedState.create(1) },
-    cache: { views: () => () => value } as unknown as ThreadCache,
+    cache: { views: () => () => value, write } as unknown as ThreadCache,
     guard: new InputGuard(silentLogger, clock),
     metrics: new RequestMetrics(new ThreadSlowLog(0, clock)),
     relay: (socket, events) => new ConnectionRelay(link, socket, 'resp', events),
@@ -81,4 +85,39 @@ test('the main thread answers when clients that do not read use the memory of th
   assert.deepEqual(relayed, [1]);
   for (const socket of stalled) socket.destroy();
   await until('the memory is free', () => resources.responses.usedBytes === 0);
+});
+
+/** A connection whose first write is in flight on the I/O thread. */
+async function writing() {
+  const clock = new HandClock();
+  const writes: { resolve: (reply: unknown) => void; reject: (error: Error) => void }[] = [];
+  const write = (): Promise<unknown> => new Promise((resolve, reject) => writes.push({ resolve, reject }));
+  const targets: RelayTarget[] = [];
+  const relayed: number[] = [];
+  const resources = new ClientResources({ maxBytes: 1_000_000, clock });
+  const socket = new TestSocket(true);
+  threadWith(resources, clock, (id) => relayed.push(id), { write, targets }).accept(socket as unknown as Socket);
+  const send = async (): Promise<void> => {
+    await turn(2);
+    socket.push('*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n');
+    await turn(2);
+  };
+  await send();
+  return { socket, send, writes, relayed, target: targets[0]! };
+}
+
+test('after a write has failed in an outage, the next command goes to the main thread', async () => {
+  const { send, writes, relayed } = await writing();
+  writes[0]!.reject(new DcacheError('no-leader', 'why'));
+  await send();
+  assert.deepEqual([writes.length, relayed], [1, [1]]);
+});
+
+test('a connection that the main thread ends replies to its write in flight, and starts no further one', async () => {
+  const { socket, send, writes, target } = await writing();
+  await send();
+  target.receiveEnd();
+  writes[0]!.resolve({});
+  await turn(2);
+  assert.deepEqual([writes.length, socket.receivedBytes > 0, socket.writableEnded], [1, true, true]);
 });
