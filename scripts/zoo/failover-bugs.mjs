@@ -88,6 +88,14 @@ export const failoverBugs = [
     edits: [['this.#unreachable.size > voters.length / 2', 'false']],
   },
   {
+    name: 'waits-before-closing',
+    story: 'a connection that must close first waits for another request timeout',
+    episode: 'failed node',
+    case: { size: '3', kind: 'server', fault: 'partition', role: 'follower' },
+    file: 'server/dist/group/leader-deadline.js',
+    edits: [['this.#leaderWait.endAll();', '']],
+  },
+  {
     name: 'closes-in-a-shared-outage',
     story: 'the last running node disconnects its clients',
     episode: 'failed node',

@@ -9,12 +9,13 @@ import type { RespConnection } from './connection.js';
 import type { RespApiOptions } from './resp-api.js';
 
 /** The seconds without a leader after which a node sends clients away. */
-const outageSeconds = 3 * timeoutScale + 2;
+const outageSeconds = 3 * timeoutScale + 3;
 
 function servingNode(options: Partial<RespApiOptions> = {}) {
   const node = new HandNode();
-  const state = { canServe: true };
-  const api = node.openApi({ canServe: () => state.canServe, pollLocalOutage: () => true, ...options });
+  const state = { canServe: true, endedWaits: 0 };
+  const localOutage = { poll: () => true, endWaits: () => void state.endedWaits++ };
+  const api = node.openApi({ canServe: () => state.canServe, localOutage, ...options });
   node.clock.pass(1_000);
   const pass = async (seconds: number): Promise<void> => {
     node.clock.pass(seconds * 1_000);
@@ -136,7 +137,10 @@ test('a client that relies on WATCH finishes its transaction first', async () =>
 });
 
 test('no connection closes if the outage is shared, or the node is embedded', async () => {
-  for (const options of [{ pollLocalOutage: () => false }, { outage: { checkTransient: () => false } as never }]) {
+  for (const options of [
+    { localOutage: { poll: () => false, endWaits: assert.fail } },
+    { outage: { checkTransient: () => false } as never },
+  ]) {
     const { state, pass, connect } = servingNode(options);
     const client = connect();
     state.canServe = false;
@@ -165,4 +169,17 @@ test('a connection stays if the node has recovered since the last check', async 
   state.canServe = true;
   await client.fail();
   assert.equal(client.seen(), '-CLUSTERDOWN');
+});
+
+test('waits for a leader end early only while a connection is being closed', async () => {
+  const { state, pass, connect } = servingNode();
+  const client = connect();
+  state.canServe = false;
+  await pass(1);
+  await client.fail();
+  await pass(outageSeconds - 2);
+  assert.equal(state.endedWaits, 0);
+  await pass(1);
+  await pass(5);
+  assert.equal(state.endedWaits, 1);
 });

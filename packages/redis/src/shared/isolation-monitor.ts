@@ -10,7 +10,7 @@ const pollIntervalMs = 1_000;
  */
 const maxFailedChecks = 3 * timeoutScale;
 /** Clients are sent away only after this many further checks, so that load balancers have noticed the outage. */
-const balancerChecks = 2;
+const balancerChecks = 3;
 /** A client that still connects this long after the node has stopped serving is assumed to have no other node. */
 const maxReroutingMs = 30_000;
 

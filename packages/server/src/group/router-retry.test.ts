@@ -121,6 +121,20 @@ test('if no leader follows a lost answer, the message states the doubt once, and
   }
 });
 
+test('a write whose answer was lost stays in doubt if its wait for a leader is ended', async () => {
+  const { log, forwarder, router, leader } = await following();
+  leader.script.push('apply');
+  const write = watch(router.write(set('n', 'once')));
+  await turns();
+  log.lead(0);
+  forwarder.linkDown(2);
+  await turns();
+  router.endLeaderWaits();
+  await turns();
+  assert.equal((write.error as DcacheError).code, 'unknown-outcome');
+  assert.doesNotMatch((write.error as DcacheError).message, /nothing was/);
+});
+
 test('if only the answer to opening a session is lost, the outcome of the write is known', async () => {
   const { log, clock, leaders, forwarder, router } = make();
   const leader = new FakeLeader();

@@ -63,6 +63,20 @@ test('without a leader within the time limit, a request fails with no-leader and
   assert.equal(clock.pendingTimers, 0);
 });
 
+test('the current waits for a leader can be ended, and later requests wait again', async () => {
+  const { log, clock, router } = make();
+  log.lead(0);
+  const early = watch(router.write(set('a', '1')));
+  await turns();
+  router.endLeaderWaits();
+  const late = watch(router.write(set('a', '2')));
+  await turns();
+  assert.match((early.error as DcacheError).message, /cut off from the leader; nothing was done/);
+  clock.pass(4_999);
+  await turns();
+  assert.equal(late.settled, false);
+});
+
 test('a request waits no longer than its client, is not sent after that, and frees its memory', async () => {
   const { log, clock, leaders, forwarder, router } = make();
   const deadlineMs = clock.monotonicMs() + 300;

@@ -35,4 +35,9 @@ export class LeaderWait {
       });
     });
   }
+
+  /** Ends the current waits as if their time had run out. */
+  endAll(): void {
+    for (const waiter of [...this.#waiters]) waiter(false);
+  }
 }

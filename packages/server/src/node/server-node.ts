@@ -220,7 +220,7 @@ export class ServerNode {
       loadsOnDemand: context.loadsOnDemand,
       canServe: () => this.#canServe(),
       whyStuck: () => this.#stuckReason(),
-      pollLocalOutage: () => group.localOutage.poll(),
+      localOutage: { poll: () => group.localOutage.poll(), endWaits: () => group.router.endLeaderWaits() },
       outage: member.outage,
       whyLoading: () => localNode.noClusterAdvice,
       disk: () => (settings.inMemory ? undefined : localNode.log),

@@ -36,8 +36,9 @@ export const progressIntervalMs = 2_000;
 const maxFilterBytes = hostLimits().tables.watchFilterBytes;
 const watchOverheadBytes = 1_024;
 const keyOverheadBytes = 200;
-/** Watches end after this many progress intervals without a leader, which is longer than an election takes. */
-const maxLeaderlessTicks = 2;
+const ticksPerProgress = 2;
+/** Watches end after this many ticks without a leader, which is longer than an election takes. */
+const maxLeaderlessTicks = 3;
 
 /** The name under which clients see each kind of change. */
 const watchedKinds: Readonly<Record<ChangeKind, WatchedKind>> = {
@@ -64,11 +65,12 @@ export class WatchService {
   readonly #limit = new FairLimit(maxFilterBytes);
   /** The number of ticks since this node last had a leader. */
   #leaderlessTicks = 0;
+  #ticks = 0;
   #isLeaving = false;
 
   constructor(replica: WatchedReplica) {
     this.#replica = replica;
-    this.#stopTicks = replica.clock.every(progressIntervalMs, () => this.#tick());
+    this.#stopTicks = replica.clock.every(progressIntervalMs / ticksPerProgress, () => this.#tick());
   }
 
   get size(): number {
@@ -132,9 +134,10 @@ export class WatchService {
     // A partitioned node receives no changes, so its clients should try another node.
     const isCutOff = this.#leaderlessTicks >= maxLeaderlessTicks;
     if (isCutOff && !wasCutOff) onCutOff();
+    const isProgressDue = ++this.#ticks % ticksPerProgress === 0;
     for (const watch of this.#openWatches)
       if (isCutOff) watch.fail(new DcacheError('no-leader', 'this node has lost its leader; try another node'));
-      else watch.wake();
+      else if (isProgressDue) watch.wake();
   }
 }
 

@@ -4,8 +4,7 @@ import { DataDirectory } from './data-directory.js';
 import type { Instance } from './instance.js';
 import type { Site } from './site.js';
 
-/** A client is sent away within the first of these times, and no longer after the second. In milliseconds. */
-const dismissedMs = 12_000;
+/** A client is not sent away after this time, in milliseconds. */
 const settledMs = 45_000;
 /** An embedded node waits at least this long for its disk, in milliseconds. */
 const patienceMs = 7_000;
@@ -69,6 +68,8 @@ export async function clientsOfFailedNode(site: Site): Promise<void> {
   (localFaults[fault] ?? sharedFaults[fault]!)(victim, others, site);
   // A node with a hung disk falls behind only after it has applied many entries ahead of it.
   if (fault === 'hung disk') void site.keepWriting(others[0]!, 3_000);
+  // Behind a hung disk, the last read first waits for its barrier.
+  const dismissedMs = fault === 'hung disk' ? 11_500 : 9_500;
   await sendFor(dismissedMs);
   const mustDismiss = isServer && fault in localFaults;
   if (mustDismiss && busy.disconnects === 0) fail('a node that cannot serve keeps a failing connection');
