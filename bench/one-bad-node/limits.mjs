@@ -23,14 +23,15 @@ export const redisCases = ['killed', 'vanished', 'frozen', 'cut-off', 'hung-disk
 
 /**
  * The limits for the first 8 s of the clients that cannot leave a node themselves, as `[leader, follower]`. They are the
- * results of 0.11.0. ioredis with its default timeouts has no limit if the node has stopped running.
+ * highest results of 0.11.0, which vary by a few points with the phase of HAProxy's checks.
+ * ioredis with its default timeouts has no limit if the node has stopped running.
  */
 const firstLimits = {
   killed: { sentinel: [0, 0], balanced: [0, 0], service: [0, 0], http: [0, 0] },
-  vanished: { http: [5, 6] },
+  vanished: { http: [6, 6] },
   frozen: { http: [16, 16] },
-  'cut-off': { sentinel: [100, 0], balanced: [29, 23], service: [34, 34], http: [12, 12] },
-  'one-link': { sentinel: [0, 0], balanced: [23, 27], service: [34, 34], http: [12, 12] },
+  'cut-off': { sentinel: [100, 0], balanced: [29, 27], service: [34, 34], http: [12, 12] },
+  'one-link': { sentinel: [0, 0], balanced: [27, 27], service: [34, 34], http: [12, 12] },
   'hung-disk': { sentinel: [18, 0], balanced: [26, 19], service: [34, 34], http: [24, 15] },
 };
 /** The highest percentage of requests that take more than 250 ms, while one disk is slow. */

@@ -9,7 +9,7 @@ import type { RespConnection } from './connection.js';
 import type { RespApiOptions } from './resp-api.js';
 
 /** The seconds without a leader after which a node sends clients away. */
-const outageSeconds = 3 * timeoutScale + 3;
+const outageSeconds = 3 * timeoutScale + 4;
 
 function servingNode(options: Partial<RespApiOptions> = {}) {
   const node = new HandNode();

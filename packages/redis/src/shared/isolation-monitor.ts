@@ -9,8 +9,11 @@ const pollIntervalMs = 1_000;
  * counted instead of time, because a long script delays them.
  */
 const maxFailedChecks = 3 * timeoutScale;
-/** Clients are sent away only after this many further checks, so that load balancers have noticed the outage. */
-const balancerChecks = 3;
+/**
+ * Clients are sent away only after this many further checks, so that load balancers have noticed the outage. HAProxy
+ * needs up to 4 s with `inter 1s fall 2`, because each failed `redis-check` waits for its timeout.
+ */
+const balancerChecks = 4;
 /** A client that still connects this long after the node has stopped serving is assumed to have no other node. */
 const maxReroutingMs = 30_000;
 

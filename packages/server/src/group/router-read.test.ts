@@ -166,3 +166,14 @@ test('a stuck node retries a read, unless its disk hangs', async () => {
     assert.deepEqual([await outcome, log.barriers], hasHungDisk ? ['not-ready', 1] : [undefined, 2]);
   }
 });
+
+test('once its clients are being sent away, a node waits for no barrier until its disk responds again', async () => {
+  let hasHungDisk = true;
+  const whyStuck = (): string | undefined => (hasHungDisk ? 'its disk is not responding' : undefined);
+  const { log, router } = make({ whyStuck, failsReadsEarly: () => hasHungDisk });
+  router.endWaits();
+  await assert.rejects(router.read(utf8('a')), { code: 'not-ready' });
+  assert.equal(log.barriers, 0);
+  for (hasHungDisk of [false, true]) await router.read(utf8('a'));
+  assert.equal(log.barriers, 2);
+});

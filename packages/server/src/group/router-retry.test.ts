@@ -129,7 +129,7 @@ test('a write whose answer was lost stays in doubt if its wait for a leader is e
   log.lead(0);
   forwarder.linkDown(2);
   await turns();
-  router.endLeaderWaits();
+  router.endWaits();
   await turns();
   assert.equal((write.error as DcacheError).code, 'unknown-outcome');
   assert.doesNotMatch((write.error as DcacheError).message, /nothing was/);

@@ -68,7 +68,7 @@ test('the current waits for a leader can be ended, and later requests wait again
   log.lead(0);
   const early = watch(router.write(set('a', '1')));
   await turns();
-  router.endLeaderWaits();
+  router.endWaits();
   const late = watch(router.write(set('a', '2')));
   await turns();
   assert.match((early.error as DcacheError).message, /cut off from the leader; nothing was done/);

@@ -220,7 +220,7 @@ export class ServerNode {
       loadsOnDemand: context.loadsOnDemand,
       canServe: () => this.#canServe(),
       whyStuck: () => this.#stuckReason(),
-      localOutage: { poll: () => group.localOutage.poll(), endWaits: () => group.router.endLeaderWaits() },
+      localOutage: { poll: () => group.localOutage.poll(), endWaits: () => group.router.endWaits() },
       outage: member.outage,
       whyLoading: () => localNode.noClusterAdvice,
       disk: () => (settings.inMemory ? undefined : localNode.log),

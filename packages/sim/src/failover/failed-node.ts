@@ -69,7 +69,7 @@ export async function clientsOfFailedNode(site: Site): Promise<void> {
   // A node with a hung disk falls behind only after it has applied many entries ahead of it.
   if (fault === 'hung disk') void site.keepWriting(others[0]!, 3_000);
   // Behind a hung disk, the last read first waits for its barrier.
-  const dismissedMs = fault === 'hung disk' ? 11_500 : 9_500;
+  const dismissedMs = fault === 'hung disk' ? 11_000 : 10_000;
   await sendFor(dismissedMs);
   const mustDismiss = isServer && fault in localFaults;
   if (mustDismiss && busy.disconnects === 0) fail('a node that cannot serve keeps a failing connection');
