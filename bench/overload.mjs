@@ -56,7 +56,8 @@ try {
     : await bundleReleased(mkdtempSync(join(bench.folder, 'version-')), released[0]);
   const sides = [];
   for (const lib of [base, fileURLToPath(new URL('../lib', import.meta.url))]) {
-    const nodes = await bench.cluster(undefined, [], { bin: join(lib, 'dcache-bin.js') });
+    // The nodes run without V8's optimizing compilers. Otherwise, the client would run out of CPU time before they do.
+    const nodes = await bench.cluster(undefined, ['--max-opt=0'], { bin: join(lib, 'dcache-bin.js') });
     sides.push({ lib, address: nodes.map(({ rpc }) => `127.0.0.1:${rpc}`), bytes: Number(options.bytes) });
   }
   const run = async (side, rate) =>

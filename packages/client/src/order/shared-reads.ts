@@ -13,11 +13,15 @@ const maxSharers = 32;
  */
 export class SharedReads {
   /** The calls that the request must contain. */
-  readonly sentCalls: Call[] = [];
-  /** For each call of the batch, the index of its result among `sentCalls`. */
-  readonly #resultIndexes: number[];
+  readonly sentCalls: readonly Call[];
+  /** For each call of the batch, the index of its result among `sentCalls`. Undefined if no key is read twice. */
+  readonly #resultIndexes: number[] | undefined;
 
   constructor(calls: readonly Call[]) {
+    this.sentCalls = calls;
+    if (!hasRepeatedRead(calls)) return;
+    const sentCalls: Call[] = [];
+    this.sentCalls = sentCalls;
     /** The index of each key's latest write in `sentCalls`. */
     const writeIndexes = new Map<string, number>();
     /** The latest read for each method and first key. */
@@ -30,12 +34,12 @@ export class SharedReads {
       const earlier = isWrite ? undefined : readIndexes.get(id);
       const isUnchanged = (name: string): boolean => (writeIndexes.get(name) ?? -1) < earlier!;
       const hasRoom = earlier !== undefined && sharerCounts[earlier]! < maxSharers;
-      if (hasRoom && isSameRead(this.sentCalls[earlier]!, call) && names.every(isUnchanged)) {
+      if (hasRoom && isSameRead(sentCalls[earlier]!, call) && names.every(isUnchanged)) {
         sharerCounts[earlier]!++;
         return earlier;
       }
       sharerCounts.push(1);
-      const index = this.sentCalls.push(call) - 1;
+      const index = sentCalls.push(call) - 1;
       if (isWrite) for (const name of names) writeIndexes.set(name, index);
       else readIndexes.set(id, index);
       return index;
@@ -44,7 +48,7 @@ export class SharedReads {
 
   /** Returns an outcome for each call of the batch. Callers may modify their values, so each gets its own copy. */
   distribute(outcomes: readonly BatchOutcome[]): readonly BatchOutcome[] {
-    if (outcomes.length === this.#resultIndexes.length) return outcomes;
+    if (!this.#resultIndexes || outcomes.length === this.#resultIndexes.length) return outcomes;
     const used = new Set<number>();
     return this.#resultIndexes.map((index) => {
       const outcome = outcomes[index]!;
@@ -53,6 +57,17 @@ export class SharedReads {
       return outcome;
     });
   }
+}
+
+/** A cheap check that spares most batches the bookkeeping. */
+function hasRepeatedRead(calls: readonly Call[]): boolean {
+  const firstNames = new Set<string | undefined>();
+  for (const { isWrite, names } of calls) {
+    if (isWrite) continue;
+    if (firstNames.has(names[0])) return true;
+    firstNames.add(names[0]);
+  }
+  return false;
 }
 
 function isSameRead(a: Call, b: Call): boolean {
