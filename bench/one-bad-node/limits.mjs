@@ -27,7 +27,8 @@ export const redisCases = ['killed', 'vanished', 'frozen', 'cut-off', 'hung-disk
  * ioredis with its default timeouts has no limit if the node has stopped running.
  */
 const firstLimits = {
-  killed: { sentinel: [0, 0], balanced: [0, 0], service: [0, 0], http: [0, 0] },
+  // HAProxy does not repeat an HTTP request that the node was handling when it was killed.
+  killed: { sentinel: [0, 0], balanced: [0, 0], service: [0, 0], http: [1, 1] },
   vanished: { http: [6, 6] },
   frozen: { http: [16, 16] },
   'cut-off': { sentinel: [100, 0], balanced: [29, 27], service: [34, 34], http: [12, 12] },
