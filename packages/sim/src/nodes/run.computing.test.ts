@@ -107,7 +107,7 @@ test('a failed sync ends the process and loses no acknowledged data; with a full
 test('while a majority has free disk space, no write is refused because of a full disk: the leader is replaced (pitfall 5)', async () => {
   // With two voters during a replacement, there would be no majority without the full node.
   const still = { size: 3, isDurable: true, isRestless: false, durationMs: 40_000 };
-  const summaries = await hold(seedCount(4, 2), { ...still, faults: ['full-one', 'full-one', 'transfer'] });
+  const summaries = await hold(4, { ...still, faults: ['full-one', 'full-one', 'transfer'] });
   const told = (code: 'disk-full' | 'handing-over'): number =>
     summaries.reduce((total, summary) => total + (summary.told[code] ?? 0), 0);
   assert.equal(told('disk-full'), 0);
@@ -116,8 +116,8 @@ test('while a majority has free disk space, no write is refused because of a ful
 
 test('full disks end no node and lose no acknowledged data, also with partitions and crashes', async () => {
   const faults = ['full', 'full', 'full-one', 'crash', 'split', 'isolate', 'heal', 'pause', 'transfer'] as const;
-  // This matters in one of six runs.
-  const summaries = await hold(seedCount(30, 15), { size: 3, isDurable: true, faults });
+  // A write meets a full disk in about four of ten runs of this length.
+  const summaries = await hold(seedCount(30, 8), { size: 3, isDurable: true, faults, durationMs: 60_000 });
   assert.ok(
     summaries.some(({ told }) => (told['disk-full'] ?? 0) > 0),
     'no disk was full when it mattered',
