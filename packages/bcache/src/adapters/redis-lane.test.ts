@@ -28,7 +28,11 @@ test('a lane pauses without acknowledgments, and recovers from lost frames witho
   const frames: Frame[] = [];
   const lane = new Lane(0, (frame) => frames.push(frame));
   const messages = Array.from({ length: 3 }, () => randomBytes(1 << 20));
-  for (const message of messages) lane.add(lane.reserve(message, 'direct')!);
+  for (const message of messages) {
+    const reserved = lane.reserve(message, 'direct');
+    assert.ok(reserved);
+    lane.add(reserved);
+  }
   lane.drain(pace);
   const parts = frames.splice(0).filter((frame) => 'bytes' in frame);
   assert.equal(parts.length, 8);

@@ -266,7 +266,7 @@ test('only an urgent message overtakes a burst, also while a frozen instance for
   }
 });
 
-test('a burst of one cache does not delay the fills of another, and a value still reaches those who wait', async () => {
+test('a burst of one cache does not delay the fills of another, and a value still reaches the waiting callers', async () => {
   const pool = new Pool();
   const open = (peerId: string) => createCache({ peerId, bus: redisBus(pool.client()), clock: pool.clock });
   const opening = Promise.all([open('a'), open('b'), open('c')]);
