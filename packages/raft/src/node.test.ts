@@ -91,6 +91,17 @@ test('leadership is transferred to the requested node, and the request ends the 
   assert.equal(await codeOf(leader.transferLeadership(2)), 'not-leader');
 });
 
+test('a read that was sent to the old leader goes to the new one without waiting for its retry', async () => {
+  // The read would be retried after an election timeout, which is longer than its own timeout.
+  await using cluster = new TestCluster({ electionTicks: 6_000, readTimeoutMs: 20_000 });
+  const leader = await cluster.bootstrap(3);
+  await cluster.node(2).readBarrier('linearizable');
+  cluster.network.cut(1, 2);
+  const read = cluster.node(2).readBarrier('linearizable');
+  await leader.transferLeadership(3);
+  assert.ok((await read) > 0);
+});
+
 test('a node that needs compacted entries gets a snapshot in pieces, then the log', async () => {
   await using cluster = new TestCluster({ trailingEntries: 10, snapshotChunkBytes: 50, snapshotWindow: 3 });
   const leader = await cluster.bootstrap(1);

@@ -99,6 +99,22 @@ test('a round without response is repeated with a new number, and a late respons
   assert.equal(read.value, 11);
 });
 
+test('when a new leader is known, only the rounds of earlier terms are repeated', async () => {
+  const setup = new Setup();
+  const { reads, issued } = setup;
+  const early = watch(reads.request());
+  reads.flush();
+  setup.term++;
+  const late = watch(reads.request());
+  reads.flush();
+  reads.onNewLeader(setup.term);
+  reads.flush();
+  for (const [at, context] of issued.entries()) reads.onReadState(10 + at, context);
+  reads.onApplied(20);
+  await turn();
+  assert.deepEqual([early.value, late.value], [12, 11]);
+});
+
 test('a read without confirmation by a quorum fails with no-leader after the timeout, in every phase', async () => {
   const { reads, issued, clock } = new Setup();
   const codes = [codeOf(reads.request()), codeOf(reads.waitForApplied(1000))];

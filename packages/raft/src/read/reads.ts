@@ -167,16 +167,18 @@ export class ReadBarriers {
   tick(): void {
     if (this.#pendingReadCount === 0 && this.#rounds.size === 0) return;
     const nowMs = this.#options.clock.monotonicMs();
-    for (const [context, round] of this.#rounds) {
-      if (nowMs - round.sent.monotonicMs < this.#options.retryMs) continue;
-      this.#rounds.delete(context);
-      this.#queuedWaiters = this.#queuedWaiters.concat(round.waiters);
-    }
+    this.#abandonRounds((round) => nowMs - round.sent.monotonicMs >= this.#options.retryMs);
     this.#queuedWaiters = this.#rejectExpired(this.#queuedWaiters, nowMs);
     for (const group of this.#awaitingApply) {
       group.waiters = this.#rejectExpired(group.waiters, nowMs);
     }
     this.#awaitingApply = this.#awaitingApply.filter((group) => group.waiters.length > 0);
+    if (this.#queuedWaiters.length > 0) this.#options.schedule();
+  }
+
+  /** Call this when the leader of `term` becomes known. Repeats the earlier rounds, which will get no response. */
+  onNewLeader(term: number): void {
+    this.#abandonRounds((round) => round.term < term);
     if (this.#queuedWaiters.length > 0) this.#options.schedule();
   }
 
@@ -188,6 +190,15 @@ export class ReadBarriers {
     this.#queuedWaiters = [];
     for (const group of this.#awaitingApply) this.#reject(group.waiters, error);
     this.#awaitingApply = [];
+  }
+
+  /** Queues the reads of the matching rounds for a new round. */
+  #abandonRounds(isLost: (round: Round) => boolean): void {
+    for (const [context, round] of this.#rounds) {
+      if (!isLost(round)) continue;
+      this.#rounds.delete(context);
+      this.#queuedWaiters = this.#queuedWaiters.concat(round.waiters);
+    }
   }
 
   #overloadError(): RaftError | undefined {
