@@ -105,6 +105,18 @@ test('the reply to a write is no progress while a read is waiting', async () => 
   assert.equal(link.activity().progress, 1);
 });
 
+test('an error that needs a retry is a reply, but no progress', async () => {
+  const fake = await start('n0');
+  const link = new Link(fake.address, { tls: undefined, token: undefined });
+  started.push({ stop: async () => link.close() });
+  const limit = { deadlineMs: performance.now() + 600_000, signal: undefined, isMovable: true, needsLeader: true };
+  fake.onGet.push('unknown-outcome', 'no-leader');
+  for (const _ of [...fake.onGet])
+    await assert.rejects(link.call(cacheServiceV1.get, v1GetRequest(new Uint8Array(1), undefined), limit));
+  const { replies, progress } = link.activity();
+  assert.deepEqual({ replies, progress }, { replies: 2, progress: 0 });
+});
+
 test('an avoided server that rejects probes, as 0.11.0 does, is used again once it replies', async () => {
   const link = new Link((await start('n0')).address, { tls: undefined, token: undefined });
   started.push({ stop: async () => link.close() });
