@@ -117,6 +117,23 @@ test('an error that needs a retry is a reply, but no progress', async () => {
   assert.deepEqual({ replies, progress }, { replies: 2, progress: 0 });
 });
 
+test('an aborted or expired call is no reply, so it does not hide a large response in transit', async () => {
+  const fake = await start('n0');
+  const link = new Link(fake.address, { tls: undefined, token: undefined });
+  started.push({ stop: async () => link.close() });
+  const limit = { deadlineMs: performance.now() + 600_000, isMovable: true, needsLeader: true };
+  const aborting = new AbortController();
+  fake.onGet.push('silence', 'silence');
+  const calls = [aborting.signal, undefined].map((signal) =>
+    assert.rejects(link.call(cacheServiceV1.get, v1GetRequest(new Uint8Array(1), undefined), { ...limit, signal })),
+  );
+  await until('the server has both calls', () => fake.gets === 2);
+  aborting.abort();
+  link.moveCalls();
+  await Promise.all(calls);
+  assert.equal(link.activity().replies, 0);
+});
+
 test('an avoided server that rejects probes, as 0.11.0 does, is used again once it replies', async () => {
   const link = new Link((await start('n0')).address, { tls: undefined, token: undefined });
   started.push({ stop: async () => link.close() });
