@@ -50,6 +50,19 @@ test('if the answer to a write is lost with the leader, the next leader returns 
   assert.equal(first.machine.revision, revision, 'applied once');
 });
 
+test('a write that is still queued for the old leader goes to the new one without waiting for its timeout', async () => {
+  const { log, clock, leaders, forwarder, router, leader: first } = await following();
+  first.script.push('drop');
+  const write = watch(router.write(set('n', 'once')));
+  leaders.set(3, new FakeLeader(first.machine));
+  log.lead(3);
+  forwarder.setLeader(3);
+  await turns();
+  clock.pass(20);
+  await turns();
+  assert.deepEqual([write.result?.type, text(first.machine, 'n')], [ReplyType.ok, 'once']);
+});
+
 test('a write that did not reach the old leader is applied by the next one', async () => {
   const { log, clock, forwarder, router, leader: first } = await following();
   first.script.push('drop');

@@ -131,11 +131,17 @@ export class Forwarder {
       if (batch.to === id) this.#failBatch(batchId, batch, `lost the connection to ${this.#describeLeader(id)}`);
   }
 
-  /** Fails the batches sent to previous leaders, which may never respond, so that they can be retried on `leader`. */
+  /** Fails the writes for previous leaders, which may never respond, so that they can be retried on `leader`. */
   setLeader(leader: number): void {
     for (const [batchId, batch] of this.#sentBatches)
       if (batch.to !== leader)
         this.#failBatch(batchId, batch, `${this.#describeLeader(batch.to)} was replaced before it responded`);
+    for (const [to, writes] of this.#queuedByLeader) {
+      if (to === leader) continue;
+      this.#queuedByLeader.delete(to);
+      const error = new NotAppendedError(`${this.#describeLeader(to)} was replaced`);
+      for (const write of writes) write.reject(error);
+    }
   }
 
   #flush(): void {
