@@ -193,6 +193,42 @@ test('a server that still completes writes loses only its reads', async (t) => {
   assert.deepEqual(await waiting, ['timeout', 'closed']);
 });
 
+test('a write that stayed when the other calls moved does not end the avoidance', async (t) => {
+  const nowMs = realClock.monotonicMs();
+  t.mock.method(realClock, 'monotonicMs', () => nowMs);
+  const fake = await start('n0');
+  const link = new Link(fake.address, { tls: undefined, token: undefined });
+  started.push({ stop: async () => link.close() });
+  const limit = { deadlineMs: nowMs + 600_000, signal: undefined, isMovable: true, needsLeader: true };
+  const call = (isWrite: boolean) =>
+    link.call(cacheServiceV1.get, v1GetRequest(new Uint8Array(1), undefined), { ...limit, isWrite });
+  fake.onGet.push('silence');
+  const read = assert.rejects(call(false));
+  await until('the server has the read', () => fake.gets === 1);
+  await call(true);
+  const write = call(true);
+  link.moveCalls();
+  await Promise.all([read, write]);
+  assert.equal(link.isDown, true);
+});
+
+test('the reply time is that of the last call that needed a leader', async (t) => {
+  let nowMs = Math.ceil(realClock.monotonicMs());
+  t.mock.method(realClock, 'monotonicMs', () => nowMs);
+  const link = new Link((await start('n0')).address, { tls: undefined, token: undefined });
+  started.push({ stop: async () => link.close() });
+  const limit = { deadlineMs: nowMs + 600_000, signal: undefined, isMovable: true };
+  const replyMsAfter = async (tookMs: number, needsLeader: boolean): Promise<number> => {
+    const reply = link.call(cacheServiceV1.get, v1GetRequest(new Uint8Array(1), undefined), { ...limit, needsLeader });
+    nowMs += tookMs;
+    await reply;
+    return link.activity().replyMs;
+  };
+  assert.equal(await replyMsAfter(400, true), 400);
+  assert.equal(await replyMsAfter(1, false), 400);
+  assert.equal(await replyMsAfter(2, true), 2);
+});
+
 test('a stalled server loses only the calls that can be repeated, and a reply without a leader does not end its avoidance', async () => {
   const fake = await start('n0');
   const link = new Link(fake.address, { tls: undefined, token: undefined });

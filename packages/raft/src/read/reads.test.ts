@@ -14,6 +14,7 @@ class Setup {
   readonly confirmed: { term: number; sentMs: number }[] = [];
   result: ReadIndexResult = 'requested';
   term = 3;
+  scheduleCount = 0;
   readonly reads: ReadBarriers;
 
   constructor(maxPending = 100) {
@@ -32,7 +33,7 @@ class Setup {
         term: this.term,
       }),
       onConfirmed: (term: number, sent: LeaseMoment) => this.confirmed.push({ term, sentMs: sent.monotonicMs }),
-      schedule: () => {},
+      schedule: () => void this.scheduleCount++,
     });
   }
 }
@@ -107,7 +108,9 @@ test('when a new leader is known, only the rounds of earlier terms are repeated'
   setup.term++;
   const late = watch(reads.request());
   reads.flush();
+  setup.scheduleCount = 0;
   reads.onNewLeader(setup.term);
+  assert.equal(setup.scheduleCount, 1);
   reads.flush();
   for (const [at, context] of issued.entries()) reads.onReadState(10 + at, context);
   reads.onApplied(20);

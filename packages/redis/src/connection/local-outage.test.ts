@@ -136,6 +136,19 @@ test('a client that relies on WATCH finishes its transaction first', async () =>
   assert.equal(client.seen(), '+OK -CLUSTERDOWN +OK closed');
 });
 
+test('a transaction that began behind a pending write finishes before the close', async () => {
+  const { node, state, pass, connect } = servingNode();
+  const client = connect();
+  state.canServe = false;
+  await pass(1);
+  await client.fail();
+  await client.send('INCR n', 'MULTI', 'INCR n');
+  await pass(outageSeconds);
+  await client.send('EXEC');
+  await node.commitAll();
+  assert.equal(client.seen(), '-CLUSTERDOWN :1 +OK +QUEUED *1 :2 closed');
+});
+
 test('no connection closes if the outage is shared, or the node is embedded', async () => {
   for (const options of [
     { localOutage: { poll: () => false, endWaits: assert.fail } },

@@ -148,6 +148,16 @@ test('a write whose answer was lost stays in doubt if its wait for a leader is e
   assert.doesNotMatch((write.error as DcacheError).message, /nothing was/);
 });
 
+test('a write that waits to retry on a known leader continues if the waits for an election are ended', async () => {
+  const { router, leader } = await following();
+  leader.script.push('refuse');
+  const write = watch(router.write(set('n', 'once')));
+  await turns();
+  router.endWaits();
+  await turns();
+  assert.equal(write.result?.type, ReplyType.ok);
+});
+
 test('if only the answer to opening a session is lost, the outcome of the write is known', async () => {
   const { log, clock, leaders, forwarder, router } = make();
   const leader = new FakeLeader();
