@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ByteReader, ByteWriter } from '@dcache/base';
 import { idempotencyBytes, ReplyType } from '@dcache/protocol/commands';
-import { boundaryIntegers, boundaryTexts } from '@dcache/testing';
+import { boundaryIntegers, boundaryTexts, toCharacter } from '@dcache/testing';
 import fc from 'fast-check';
 import { Directory, writeIdentity } from './directory.js';
 import { IdempotencyTable } from './sessions/idempotency-table.js';
 import { SessionTable } from './sessions/session-table.js';
 
 const integer = fc.oneof(fc.constantFrom(...boundaryIntegers), fc.maxSafeNat());
-const text = fc.oneof(fc.constantFrom(...boundaryTexts), fc.string({ unit: 'binary' }));
+const text = fc.oneof(fc.constantFrom(...boundaryTexts), fc.string({ unit: fc.nat().map(toCharacter) }));
 const bytes = fc.uint8Array({ maxLength: 200, size: 'max' });
 const plain = { noNullPrototype: true } as const;
 const reply = fc.record(

@@ -11,6 +11,7 @@ import {
   type SessionStamp,
 } from '@dcache/protocol';
 import { ConfChangeType } from '@dcache/raft';
+import { seedCount } from '@dcache/testing';
 import fc from 'fast-check';
 import { confState, cut, del, identity, Machine, ok, set, start } from '#test/state-machine.js';
 
@@ -133,7 +134,7 @@ test('two machines that apply the same entries are equal, even if one restored a
         assert.equal(other.inner.stateHash(), machine.inner.stateHash());
       }
     }),
-    { numRuns: 60 },
+    { numRuns: seedCount(60, 20) },
   );
 });
 

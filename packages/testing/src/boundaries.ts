@@ -24,3 +24,13 @@ export const boundaryTexts: readonly string[] = [
   'x'.repeat(64),
   'é'.repeat(64),
 ];
+
+/**
+ * Maps any natural number to a Unicode character. Use `fc.nat().map(toCharacter)` as the unit of random strings:
+ * fast-check's own unit `binary` takes most of a second to initialize in each process.
+ */
+export function toCharacter(number: number): string {
+  const surrogateCount = 0x800;
+  const index = number % (0x110000 - surrogateCount);
+  return String.fromCodePoint(index < 0xd800 ? index : index + surrogateCount);
+}

@@ -11,7 +11,7 @@
  * packing), temporary-directory.ts, real-redis.ts. A helper for a single package belongs in that package.
  */
 
-export { boundaryIntegers, boundaryTexts } from './boundaries.js';
+export { boundaryIntegers, boundaryTexts, toCharacter } from './boundaries.js';
 export {
   adaptationWorkloads,
   type CacheRequest,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BytesError } from '@dcache/base';
-import { boundaryIntegers, boundaryTexts } from '@dcache/testing';
+import { boundaryIntegers, boundaryTexts, toCharacter } from '@dcache/testing';
 import fc from 'fast-check';
 import { type Change, ChangeKind, maxTags } from '../core/record/change.js';
 import { latestStamp } from '../core/record/cluster-time.js';
@@ -12,7 +12,7 @@ import { readRecord, writeRecord } from '../tier/record.js';
 import { decodeUpdate, encodeUpdate, UpdateType } from '../update/message.js';
 
 const integer = fc.oneof(fc.constantFrom(...boundaryIntegers), fc.maxSafeNat());
-const text = fc.oneof(fc.constantFrom(...boundaryTexts), fc.string({ unit: 'binary' }));
+const text = fc.oneof(fc.constantFrom(...boundaryTexts), fc.string({ unit: fc.nat().map(toCharacter) }));
 const bytes = fc.uint8Array({ maxLength: 200, size: 'max' });
 const plain = { noNullPrototype: true } as const;
 const flag = fc.boolean();

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
+import { seedCount } from '@dcache/testing';
 import fc from 'fast-check';
 import { GetResponseSchema, SetRequestSchema } from '../gen/cache_pb.js';
 import { readFlat, writeFlat } from './flat.js';
@@ -42,7 +43,7 @@ test('other bytes are left to the library', () => {
       const { key, value, $unknown } = fromBinary(SetRequestSchema, bytes);
       assert.deepEqual({ key: read.key, value: read.value, $unknown }, { key, value, $unknown: undefined });
     }),
-    { numRuns: 5_000 },
+    { numRuns: seedCount(5_000, 1_500) },
   );
 });
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BytesError, utf8 } from '@dcache/base';
-import { boundaryIntegers, boundaryTexts } from '@dcache/testing';
+import { boundaryIntegers, boundaryTexts, toCharacter } from '@dcache/testing';
 import fc from 'fast-check';
 import { ConditionType } from '../command.js';
 import { DcacheError } from '../errors.js';
@@ -10,7 +10,7 @@ import { nullArray, ok, RespDouble, RespError, RespMap, type RespReply } from '.
 import { encodeRespReply } from './reply-writer.js';
 
 const integer = fc.oneof(fc.constantFrom(...boundaryIntegers), fc.maxSafeNat());
-const text = fc.oneof(fc.constantFrom(...boundaryTexts), fc.string({ unit: 'binary' }));
+const text = fc.oneof(fc.constantFrom(...boundaryTexts), fc.string({ unit: fc.nat().map(toCharacter) }));
 const bytes = fc.uint8Array({ maxLength: 200, size: 'max' });
 const plain = { noNullPrototype: true } as const;
 const few = { maxLength: 4 };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
-import { boundaryTexts } from '@dcache/testing';
+import { boundaryTexts, toCharacter } from '@dcache/testing';
 import fc from 'fast-check';
 import { FunctionLibraries, type FunctionLibrary, functionFlags, parseLibraryName } from './function-libraries.js';
 
@@ -51,7 +51,7 @@ test('two functions of all libraries cannot have the same name', () => {
 });
 
 test('any libraries are decoded as they were encoded', () => {
-  const text = fc.oneof(fc.constantFrom(...boundaryTexts), fc.string({ unit: 'binary' }));
+  const text = fc.oneof(fc.constantFrom(...boundaryTexts), fc.string({ unit: fc.nat().map(toCharacter) }));
   const plain = { noNullPrototype: true } as const;
   const one = fc.record(
     { name: text, description: fc.option(text, { nil: undefined }), flags: fc.subarray([...functionFlags]) },

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { seedCount } from '@dcache/testing';
 import fc from 'fast-check';
 import { matches } from '../syntax/glob.js';
 import { PatternIndex } from './pattern-index.js';
@@ -20,7 +21,7 @@ test('the candidates for a text contain each pattern that matches it once, and n
         assert.deepEqual(matching(index.candidates(text)), matching(all.slice(5)));
       },
     ),
-    { numRuns: 300 },
+    { numRuns: seedCount(300, 100) },
   );
 });
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { seedCount } from '@dcache/testing';
 import fc from 'fast-check';
 import { matchesPattern } from './pattern.js';
 
@@ -95,7 +96,7 @@ test('for syntax that both support, the result equals that of JavaScript', () =>
     fc.property(fc.oneof(expression, either), value, (pattern, text) => {
       assert.equal(matchesPattern(pattern, text), new RegExp(pattern, 'u').test(text));
     }),
-    { numRuns: 5000 },
+    { numRuns: seedCount(5000, 1500) },
   );
 });
 
@@ -104,7 +105,7 @@ test('no expression causes an exception', () => {
     fc.property(fc.string({ unit: 'grapheme' }), fc.string(), (expression, value) => {
       assert.equal(typeof matchesPattern(expression, value), 'boolean');
     }),
-    { numRuns: 3000 },
+    { numRuns: seedCount(3000, 1000) },
   );
 });
 

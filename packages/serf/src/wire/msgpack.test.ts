@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { seedCount } from '@dcache/testing';
 import fc from 'fast-check';
 import { MsgpackReader, MsgpackWriter, TruncatedError, WireError } from './msgpack.js';
 
@@ -110,7 +111,7 @@ test('names that are not UTF-8 keep their bytes', () => {
       const text = new MsgpackReader(new MsgpackWriter().raw(bytes).copy()).text();
       assert.deepEqual(new MsgpackReader(new MsgpackWriter().text(text).copy()).raw(), bytes);
     }),
-    { numRuns: 3000 },
+    { numRuns: seedCount(3000, 1000) },
   );
 });
 

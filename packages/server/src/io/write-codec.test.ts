@@ -10,13 +10,13 @@ import {
   noTtl,
   ReplyType,
 } from '@dcache/protocol/commands';
-import { boundaryIntegers, boundaryTexts } from '@dcache/testing';
+import { boundaryIntegers, boundaryTexts, toCharacter } from '@dcache/testing';
 import fc from 'fast-check';
 import { decodeForwardRequest, encodeForwardRequest } from '../peers/forward-codec.js';
 import { decodeOutcomes, decodeWrites, encodeOutcomes, writeNumbered } from './write-codec.js';
 
 const integer = fc.oneof(fc.constantFrom(...boundaryIntegers), fc.maxSafeNat());
-const text = fc.oneof(fc.constantFrom(...boundaryTexts), fc.string({ unit: 'binary' }));
+const text = fc.oneof(fc.constantFrom(...boundaryTexts), fc.string({ unit: fc.nat().map(toCharacter) }));
 const bytes = fc.uint8Array({ maxLength: 200, size: 'max' });
 const plain = { noNullPrototype: true } as const;
 const few = { maxLength: 4 };

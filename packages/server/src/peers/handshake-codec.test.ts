@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BytesError } from '@dcache/base';
-import { boundaryIntegers, boundaryTexts } from '@dcache/testing';
+import { boundaryIntegers, boundaryTexts, toCharacter } from '@dcache/testing';
 import fc from 'fast-check';
 import {
   decodeHello,
@@ -15,7 +15,7 @@ import {
 } from './handshake.js';
 
 const integer = fc.oneof(fc.constantFrom(...boundaryIntegers), fc.maxSafeNat());
-const text = fc.oneof(fc.constantFrom(...boundaryTexts), fc.string({ unit: 'binary' }));
+const text = fc.oneof(fc.constantFrom(...boundaryTexts), fc.string({ unit: fc.nat().map(toCharacter) }));
 const plain = { noNullPrototype: true } as const;
 const nonce = fc.uint8Array({ maxLength: 32, size: 'max' });
 const time = fc.option(fc.record({ wallMs: integer, logMs: integer }, plain), { nil: undefined });

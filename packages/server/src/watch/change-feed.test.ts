@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { fromUtf8, SeededRandom } from '@dcache/base';
 import { type Command, CommandType } from '@dcache/protocol';
 import { cut, del, Machine, set } from '@dcache/state/testing';
-import { turn } from '@dcache/testing';
+import { seedCount, turn } from '@dcache/testing';
 import { ChangeFeed } from './change-feed.js';
 
 /** A replica and its recorded changes. */
@@ -43,7 +43,7 @@ test('all replicas report the same changes at the same positions, also after a s
       machine.applyAt(index, ...commands);
     }
   };
-  for (let i = 0; i < 1_500; i++) write();
+  for (let i = 0; i < seedCount(1_500, 500); i++) write();
   const kinds = new Set(first.told.map((one) => one.split(' ')[1]));
   assert.deepEqual([...kinds].sort(), ['clear', 'delete', 'evicted', 'expired', 'set']);
   assert.deepEqual(second.told, first.told);
@@ -51,7 +51,7 @@ test('all replicas report the same changes at the same positions, also after a s
   assert.equal(second.told.at(-1), `${index}.0 replaced  ${first.machine.inner.revision}`);
   first.told = [];
   second.told = [];
-  for (let i = 0; i < 1_500; i++) write();
+  for (let i = 0; i < seedCount(1_500, 500); i++) write();
   assert.deepEqual(second.told, first.told);
 });
 

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fromUtf8, utf8 } from '@dcache/base';
 import type { Change } from '@dcache/state';
+import { seedCount } from '@dcache/testing';
 import fc from 'fast-check';
 import { ChangeRing, positionOf } from './change-ring.js';
 import { isBefore, type Position, wholeEntry } from './position.js';
@@ -122,7 +123,7 @@ test('a watch reports the requested changes in order, each once, or that some ar
       }
       assert.equal(log.watches.size, 0);
     }),
-    { numRuns: 100 },
+    { numRuns: seedCount(100, 40) },
   );
   assert.ok(compactions > 20 && told > 200, `${compactions} compactions, ${told} changes`);
 });

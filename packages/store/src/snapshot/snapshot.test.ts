@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom, utf8 } from '@dcache/base';
+import { seedCount } from '@dcache/testing';
 import { applyToStore, randomOperation } from '#test/operation.js';
 import { StoreError } from '../errors.js';
 import { Store } from '../store.js';
@@ -139,7 +140,7 @@ test('frames with valid checksums and invalid content are refused: random payloa
   store.set(utf8('kept'), utf8('value'), { revision: 1 });
   const before = store.stateHash();
   const random = new SeededRandom(6);
-  for (let run = 0; run < 3000; run++) {
+  for (let run = 0; run < seedCount(3000, 1000); run++) {
     const damaged = frames.map(([kindOf, payload]) => [kindOf, Uint8Array.from(payload)] as [FrameKind, Uint8Array]);
     const which = random.below(damaged.length);
     const [, payload] = damaged[which]!;

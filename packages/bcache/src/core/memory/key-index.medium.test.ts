@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seedCount } from '@dcache/testing';
+import { seedCount, toCharacter } from '@dcache/testing';
 import fc from 'fast-check';
 import { KeyIndex } from './key-index.js';
 import { Slots } from './slots.js';
@@ -40,7 +40,7 @@ test('an index finds the same as a Map after any additions and removals', () => 
   const key = fc.oneof(
     fc.nat(60).map(String),
     fc.string({ maxLength: 5 }),
-    fc.string({ unit: 'binary', maxLength: 4 }),
+    fc.string({ unit: fc.nat().map(toCharacter), maxLength: 4 }),
   );
   const step = fc.record({ key, isAdded: fc.boolean() });
   fc.assert(
