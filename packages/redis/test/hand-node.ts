@@ -113,6 +113,7 @@ export class HandNode {
     };
     const metrics = {
       frequencies: { isOn: false, stop: ignore },
+      disconnectedSubscribers: { gap: 0 },
       slow: { thresholdMs: 10 },
       ...{
         seriesFor: ignore,

@@ -2,10 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { defaultLimits } from '@dcache/protocol/commands';
-import type { QueuedCommand } from '@dcache/redis';
+import { commands, type EngineUser, type QueuedCommand } from '@dcache/redis';
+import { FakeEngine, runLine } from '#test/fake-engine.js';
 import type { EngineLink } from './engine-link.js';
 import { EngineResp } from './engine-resp.js';
 import { companionKey } from './names.js';
+import { EngineError } from './wire/reply.js';
+import { textOf } from './wire/topology.js';
 
 test('KEYS and SCAN hide internal keys in a transaction, and other replies are unchanged', async () => {
   const key = utf8('key');
@@ -23,4 +26,75 @@ test('KEYS and SCAN hide internal keys in a transaction, and other replies are u
     2,
   );
   assert.deepEqual(replies, [[key], [cursor, [key]], allKeys]);
+});
+
+/** One Redis client of a node. */
+function connect(link: EngineLink) {
+  const resp = new EngineResp(link, defaultLimits, { evictionPolicy: '' });
+  const client = { database: 0, writer: { version: 2 } } as EngineUser;
+  const parse = (line: string): QueuedCommand => {
+    const args = line.split(' ').map(utf8);
+    return { command: commands.lookup(args[0]!)!, args, rawArgs: args, database: 0 };
+  };
+  const run = (line: string) => resp.run(parse(line).command, parse(line).args, client);
+  return { resp, parse, run };
+}
+
+test('RENAME and COPY transfer the media type only if they succeed, also in a transaction', async (t) => {
+  const link = await new FakeEngine(t).connectToData();
+  const { resp, parse, run } = connect(link);
+  const [a, b, c] = ['a', 'b', 'c'].map((name) => textOf(companionKey('type', utf8(name))));
+  await runLine(link, `MSET a 1 ${a} A b 2 ${b} B plain 3`);
+  for (const [line, types] of [
+    ['RENAMENX a b', 'A B '],
+    ['COPY a b', 'A B '],
+    ['RENAME a a', 'A B '],
+    ['COPY a c', 'A B A'],
+    ['COPY b c REPLACE', 'A B B'],
+    ['RENAME a b', ' A B'],
+    ['RENAME plain c', ' A '],
+  ] as const) {
+    await run(line);
+    assert.equal(await runLine(link, `MGET ${a} ${b} ${c}`), types, line);
+  }
+  await resp.transact([parse('RENAME b a')], [], 2);
+  assert.equal(await runLine(link, `MGET ${a} ${b} ${c}`), 'A  ');
+});
+
+test('in a cluster, a command with keys in several slots keeps its position among the commands for each key', async (t) => {
+  const { run } = connect(await new FakeEngine(t).connectToData({ isCluster: true }));
+  const lines = ['INCR a', 'EXISTS a b', 'INCR b', 'DEL a b', 'EXISTS a b', 'INCR a'];
+  assert.deepEqual(await Promise.all(lines.map(run)), [1, 1, 1, 2, 0, 1]);
+});
+
+test('FLUSHALL and a new scan include a shard that was just added', async (t) => {
+  for (const line of ['FLUSHALL', 'SCAN 0']) {
+    const engine = new FakeEngine(t);
+    const [first, added] = engine.servers;
+    engine.assignSlots([0, 16_383, first]);
+    const { run } = connect(await engine.connect([first]));
+    engine.assignSlots([0, 99, added], [100, 16_383, first]);
+    added.intercept = (received) => (received === 'SCAN 0' ? ['0', []] : undefined);
+    await run(line);
+    assert.deepEqual(added.received, [line]);
+  }
+});
+
+test('a subscription reports its gaps, and tells an outage from a rejection', async (t) => {
+  const engine = new FakeEngine(t);
+  const [server] = engine.servers;
+  const { resp } = connect(await engine.connect([server]));
+  const gaps: string[] = [];
+  resp.onGap = (kind, name) => gaps.push(`${kind} ${name}`);
+  await resp.listen('pattern', 'news*', /* isWanted */ true);
+  const replies: Record<string, EngineError> = {
+    'subscribe secret': new EngineError('NOPERM no access'),
+    'subscribe late': new EngineError('LOADING the data'),
+  };
+  server.intercept = (line) => replies[line];
+  await assert.rejects(resp.listen('channel', 'secret', /* isWanted */ true), { message: /^NOPERM/ });
+  await assert.rejects(engine.settle(resp.listen('channel', 'late', /* isWanted */ true)), { code: 'no-leader' });
+  server.crash();
+  await engine.pass(50);
+  assert.deepEqual(gaps, ['pattern news*']);
 });

@@ -3,8 +3,11 @@ import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { DcacheError } from '@dcache/protocol/commands';
 import { turn } from '@dcache/testing';
+import { FakeEngine } from '#test/fake-engine.js';
 import type { OrderedRequest } from './engine-link.js';
 import { EnginePipeline } from './pipeline.js';
+import { readScript } from './scripts.js';
+import { EngineError } from './wire/reply.js';
 
 /** A cluster that replies only when the test calls one of the functions in `pending`. */
 function setUp({ acceptsTransactions = true } = {}) {
@@ -25,14 +28,15 @@ function setUp({ acceptsTransactions = true } = {}) {
     },
     tryTransaction: async (requests) => {
       if (!acceptsTransactions) return undefined;
-      await receive('MULTI ', requests);
-      return requests.map(() => 1);
+      const error = await receive('MULTI ', requests);
+      if (error) throw error;
+      return requests.map(({ args }) => (args[1] === 'invalid' ? new EngineError('WRONGTYPE not a number') : 1));
     },
   });
   /** The first letter of a name is its key. */
   const write = (name: string, ...rest: string[]): Promise<unknown> =>
     pipeline.write(utf8(name[0]!), [name, ...rest]).catch(({ code }: DcacheError) => code);
-  return { sent, pending, write };
+  return { sent, pending, write, pipeline };
 }
 
 test('slots run concurrently, and the writes that wait for a slot form one transaction', async () => {
@@ -67,4 +71,38 @@ test('large writes are divided among several transactions', async () => {
   pending[0]!();
   await turn();
   assert.deepEqual(sent, ['MULTI a1,a2', 'a3']);
+});
+
+test('an error in a transaction fails only its command, but a lost transaction also fails the waiting writes', async () => {
+  const { sent, pending, write } = setUp();
+  const results = [write('a1', 'invalid'), write('a2')];
+  await turn();
+  results.push(write('a3'), write('a4'));
+  pending[0]!();
+  await turn();
+  results.push(write('a5'));
+  pending[1]!(new DcacheError('unknown-outcome', 'the connection failed'));
+  await turn();
+  assert.deepEqual(sent, ['MULTI a1,a2', 'MULTI a3,a4']);
+  assert.deepEqual(await Promise.all(results), ['wrong-type', 1, 'unknown-outcome', 'unknown-outcome', 'no-leader']);
+});
+
+test('reads alone need no transaction, and a transaction has at most 64 of them', async () => {
+  const { sent, write, pipeline } = setUp();
+  void write('a');
+  for (const name of ['a', 'b']) for (let i = 0; i < 70; i++) void pipeline.read(utf8(name), ['r']);
+  await turn();
+  assert.deepEqual(sent, [`MULTI a${',r'.repeat(64)}`, `r${',r'.repeat(69)}`]);
+});
+
+test('a group sends the source of a script once, and again if another server lacks it', async (t) => {
+  const engine = new FakeEngine(t);
+  const [server] = engine.servers;
+  const pipeline = new EnginePipeline(await engine.connect([server]));
+  server.intercept = (line) => (/^EVALSHA .* c$/.test(line) ? new EngineError('NOSCRIPT no such script') : undefined);
+  await Promise.all(['a', 'b', 'c'].map((name) => pipeline.runScript(readScript, /* isRead */ true, [utf8(name)], [])));
+  assert.deepEqual(
+    server.received.map((line) => line.replace(/ .* /s, ' ')),
+    ['EVAL a', 'EVALSHA b', 'EVALSHA c', 'EVAL c'],
+  );
 });

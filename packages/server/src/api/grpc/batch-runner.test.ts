@@ -2,8 +2,16 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import type { UnaryCall } from '@dcache/grpc';
-import { type Command, type CommandHandler, CommandType, ReplyType } from '@dcache/protocol/commands';
-import { BatchRunner } from './batch-runner.js';
+import {
+  type Command,
+  type CommandHandler,
+  CommandType,
+  DcacheError,
+  type ErrorCode,
+  ReplyType,
+} from '@dcache/protocol/commands';
+import { turn } from '@dcache/testing';
+import { BatchRunner, type Step } from './batch-runner.js';
 
 /** Runs a read and then a write of its key on an engine, and returns what happened to the read. */
 async function readBeforeWrite({ isDuplicate }: { readonly isDuplicate: boolean }): Promise<string> {
@@ -34,4 +42,64 @@ async function readBeforeWrite({ isDuplicate }: { readonly isDuplicate: boolean 
 test('on an engine, a batch skips its reads if another copy of it has already written', async () => {
   assert.equal(await readBeforeWrite({ isDuplicate: false }), 'read');
   assert.equal(await readBeforeWrite({ isDuplicate: true }), 'skipped');
+});
+
+/** A step is a write with this outcome, or a read of this many keys. */
+type Plan = 'ok' | 'expired' | ErrorCode | number;
+
+/** Runs a batch on an engine. Returns the steps that ran concurrently, their outcomes, and the error of the batch. */
+async function runOnEngine(plans: readonly Plan[], { isRetry = false } = {}) {
+  const groups: Plan[][] = [];
+  const sequences = new Set<number>();
+  let runningCount = 0;
+  const run = async (plan: Plan): Promise<void> => {
+    if (runningCount++ === 0) groups.push([]);
+    groups.at(-1)!.push(plan);
+    await turn(1);
+    runningCount--;
+  };
+  const handler: Pick<CommandHandler, 'readMany' | 'write'> = {
+    readMany: (keys) => run(keys.length).then(() => []),
+    write: async (command) => {
+      const { plan, session } = command as unknown as { plan: Exclude<Plan, number>; session: { sequence: number } };
+      assert.ok(!sequences.has(session.sequence));
+      sequences.add(session.sequence);
+      await run(plan);
+      if (plan !== 'ok' && plan !== 'expired') throw new DcacheError(plan, 'the write failed');
+      return { type: plan === 'ok' ? ReplyType.ok : ReplyType.sessionExpired, revision: 1 };
+    },
+  };
+  const outcomes = plans.map(() => 'pending');
+  const steps = plans.map((plan, at): Step => {
+    const record = (name: string) => (): void => {
+      outcomes[at] = name;
+    };
+    const receiver = { resolve: record('done'), reject: record('failed') };
+    if (typeof plan !== 'number') return { command: { plan } as unknown as Command, ...receiver };
+    return { keys: Array(plan).fill(utf8('key')), level: undefined, skip: record('skipped'), ...receiver };
+  });
+  const session = { session: 1, sequence: 1, lowestUnanswered: 1 };
+  const code = await new BatchRunner(handler as CommandHandler, () => {})
+    .run({ steps, session, isRetry, call: { admit() {} } as unknown as UnaryCall })
+    .catch((error: DcacheError) => error.code);
+  return { groups, outcomes, code };
+}
+
+test('on an engine, steps run concurrently up to 256 keys, and each write has its own stamp', async () => {
+  const { groups, outcomes } = await runOnEngine(['ok', 255, 1, 1, 'ok', 300, 'ok', 'full']);
+  assert.deepEqual(groups, [['ok', 255, 1], [1, 'ok'], [300], ['ok', 'full']]);
+  assert.deepEqual(outcomes, [...Array(7).fill('done'), 'failed']);
+});
+
+test('an interrupted batch starts no further group, and has an unknown outcome if any write may have applied', async () => {
+  const { groups, code } = await runOnEngine(['no-leader', 300, 'ok']);
+  assert.deepEqual([groups, code], [[['no-leader']], 'no-leader']);
+  for (const other of ['ok', 'unknown-outcome'] as const)
+    for (const failure of ['no-leader', 'expired'] as const)
+      assert.equal((await runOnEngine([failure, other])).code, 'unknown-outcome');
+  assert.equal((await runOnEngine(['expired', 1])).code, 'session-expired');
+});
+
+test('a repeated batch skips its reads, which could see the writes of the first attempt', async () => {
+  assert.deepEqual((await runOnEngine([1, 'ok'], { isRetry: true })).outcomes, ['skipped', 'done']);
 });

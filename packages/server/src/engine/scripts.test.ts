@@ -1,0 +1,182 @@
+/** Runs the scripts through `EngineCache`, on a server that executes them. */
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { utf8 } from '@dcache/base';
+import {
+  type Command,
+  CommandType,
+  ConditionType,
+  ExpireOnly,
+  ExpiryType,
+  ifAbsent,
+  ReplyType,
+  type SessionStamp,
+  typedValue,
+  UpdateType,
+} from '@dcache/protocol/commands';
+import { FakeEngine, runLine } from '#test/fake-engine.js';
+import { stampOfStep } from '../group/step-stamp.js';
+import { EngineCache } from './engine-cache.js';
+import { EnginePages } from './engine-pages.js';
+import { claimScript } from './scripts.js';
+import { EngineError } from './wire/reply.js';
+import { textOf } from './wire/topology.js';
+
+const key = utf8('a');
+const sessionTtlMs = 300_000;
+/** Longer than a reply is stored outside its session's record. */
+const lateMs = 60_000;
+const set = { type: CommandType.set, key, value: utf8('value'), ttlMs: 0, flags: 0 } as const;
+
+async function setUp(t: TestContext, options?: { readonly isCluster: boolean }) {
+  const engine = new FakeEngine(t);
+  const link = await engine.connectToData(options);
+  /** Each call stands for another dcache node. */
+  const node = (): EngineCache => new EngineCache(link, engine.clock, () => []);
+  const { revision: session } = await node().write({ type: CommandType.openSession, ttlMs: sessionTtlMs } as Command);
+  const stamp = (sequence: number, lowestUnanswered = 1): SessionStamp => ({ session, sequence, lowestUnanswered });
+  const append = (text: string, session: SessionStamp, order?: { hasDuplicate: boolean }, cache = node()) => {
+    const update = { type: UpdateType.append, bytes: utf8(text), maxBytes: 100 } as const;
+    return cache.write({ type: CommandType.update, key, update, session }, order && { order });
+  };
+  return { engine, clock: engine.clock, link, node, stamp, append, value: () => runLine(link, 'GET a') };
+}
+
+test('a copy of a write gets the first reply and has no effect, however late in its session it arrives', async (t) => {
+  const { clock, stamp, append, value } = await setUp(t);
+  const stamps = [stamp(1), stampOfStep(stamp(2), 0), stampOfStep(stamp(2), 1), stamp(3)];
+  const send = async () => {
+    const order = { hasDuplicate: false };
+    return { replies: await Promise.all(stamps.map((session, at) => append(`${at}`, session, order))), ...order };
+  };
+  const first = await send();
+  assert.equal(first.hasDuplicate, false);
+  for (const delayMs of [0, lateMs, sessionTtlMs]) {
+    clock.stand(delayMs);
+    assert.deepEqual(await send(), { ...first, hasDuplicate: true });
+  }
+  assert.equal(await value(), '0123');
+});
+
+test('a record keeps only the replies that the client still waits for, and rejects copies of earlier writes', async (t) => {
+  const { clock, link, stamp, append, value } = await setUp(t);
+  await append('1', stamp(1));
+  const second = await append('2', stamp(2));
+  await append('5', stamp(5, 2));
+  // This write was delayed, so it reports an outdated lowest number.
+  await append('4', stamp(4, 1));
+  clock.stand(lateMs);
+  assert.equal((await append('1', stamp(1))).type, ReplyType.sessionExpired);
+  assert.deepEqual(await append('2', stamp(2)), second);
+  await append('6', stamp(6, 3));
+  await append('3', stamp(3, 3));
+  assert.equal(await value(), '125463');
+  assert.equal(await runLine(link, `ZCARD ${await runLine(link, `KEYS *once:${stamp(1).session}:*`)}`), '5');
+});
+
+test('after the end of a session, no copy of its writes applies, and its record expires', async (t) => {
+  const { clock, link, stamp, append, value } = await setUp(t, { isCluster: true });
+  await append('1', stamp(1));
+  clock.stand(2 * sessionTtlMs);
+  for (const sequence of [1, 2]) assert.equal((await append('x', stamp(sequence))).type, ReplyType.sessionExpired);
+  assert.deepEqual([await value(), await runLine(link, 'KEYS *')], ['1', 'a']);
+});
+
+test('a node moves a client to a new session before the old one ends', async (t) => {
+  const { clock, node, stamp, append, value } = await setUp(t);
+  const cache = node();
+  clock.stand(sessionTtlMs + 20_000);
+  await append('1', stamp(1), undefined, cache);
+  assert.equal((await append('2', stamp(2, 2), undefined, cache)).type, ReplyType.sessionExpired);
+  assert.equal(await value(), '1');
+});
+
+test('a session ID can be claimed only once', async (t) => {
+  const { clock, link } = await setUp(t);
+  const claim = () => link.runScript(claimScript, /* isRead */ true, [key], [`${clock.wallMs() + 1_000}`]);
+  assert.deepEqual([await claim(), await claim(), await runLine(link, 'PTTL a')], [1, 0, '1000']);
+});
+
+test('an idempotency key applies one write, and rejects a different one', async (t) => {
+  const { link, node, value } = await setUp(t);
+  const write = async (fingerprint: string) =>
+    (await node().write({ ...set, idempotency: { key: utf8('id'), fingerprint: utf8(fingerprint) } })).type;
+  await write('first');
+  await runLine(link, 'SET a newer');
+  assert.deepEqual(
+    [await write('first'), await write('other'), await value()],
+    [ReplyType.ok, ReplyType.keyReused, 'newer'],
+  );
+});
+
+test('a collection exists for conditions and scans, but matches no revision', async (t) => {
+  const { clock, link, node } = await setUp(t);
+  await runLine(link, 'RPUSH a x y');
+  const { keys } = await new EnginePages(link, () => clock.wallMs()).page(key, '', 10);
+  assert.deepEqual(
+    keys.map(({ revision, collection }) => [revision, collection]),
+    [[1, { type: 'list', items: 2 }]],
+  );
+  for (const condition of [ifAbsent, { type: ConditionType.revision, revision: 1 }])
+    assert.equal((await node().write({ ...set, condition })).type, ReplyType.preconditionFailed);
+  const { revision } = await node().write({ ...set, condition: { type: ConditionType.present, revision: 0 } });
+  assert.equal(
+    (await node().write({ ...set, condition: { type: ConditionType.revision, revision } })).type,
+    ReplyType.ok,
+  );
+});
+
+test('a media type follows the expiry of its value', async (t) => {
+  const { clock, node } = await setUp(t);
+  const typed = typedValue('text/x-own', set.value);
+  await node().write({ ...set, ...typed, ttlMs: 1_000 });
+  const expiry = { type: ExpiryType.after, ms: 5_000 };
+  await node().write({
+    type: CommandType.update,
+    key,
+    update: { type: UpdateType.expire, expiry, only: ExpireOnly.always },
+  });
+  clock.stand(2_000);
+  assert.equal((await node().read(key))?.contentType, 'text/x-own');
+});
+
+test('in a cluster, the reads of a batch see exactly the writes before them', async (t) => {
+  const { node, stamp, append } = await setUp(t, { isCluster: true });
+  const cache = node();
+  const order = { hasDuplicate: false };
+  const read = async (): Promise<string> => textOf((await cache.readMany([key], { order }))[0]?.value);
+  const results = await Promise.all([
+    read(),
+    append('1', stamp(1), order, cache),
+    read(),
+    append('2', stamp(2), order, cache),
+    read(),
+  ]);
+  assert.deepEqual(
+    results.filter((result) => typeof result === 'string'),
+    ['', '1', '12'],
+  );
+});
+
+test('a deletion in several shards has an unknown outcome if only some of them fail', async (t) => {
+  const { engine, clock, link, node, stamp } = await setUp(t, { isCluster: true });
+  const remove = (sequence: number) => {
+    const writes = ['a', 'b', '{a}c'].map((name) => ({ type: CommandType.delete, key: utf8(name) }));
+    return node().write({ type: CommandType.transaction, checks: [], writes, session: stamp(sequence) });
+  };
+  await runLine(link, 'MSET a 1 b 2');
+  assert.deepEqual(
+    (await remove(1)).results?.map(({ type }) => type),
+    [ReplyType.ok, ReplyType.ok, ReplyType.notFound],
+  );
+  for (const [pattern, code] of [
+    [/^EVALSHA \w+ \d+ b /, 'unknown-outcome'],
+    [/^EVALSHA/, 'busy'],
+  ] as const) {
+    engine.servers[0].intercept = (line) => (pattern.test(line) ? new EngineError('BUSY with a script') : undefined);
+    await assert.rejects(remove(2), { code });
+  }
+  engine.servers[0].intercept = () => undefined;
+  clock.stand(2 * sessionTtlMs);
+  assert.equal((await remove(3)).type, ReplyType.sessionExpired);
+});
