@@ -407,3 +407,14 @@ test('an idle lane does not hold up the others after the pool has grown', async 
   await setImmediate();
   assert.deepEqual(newest.lengths, [100_000]);
 });
+
+test('a bus that stops first sends what it has queued', async () => {
+  for (const isBroadcast of [true, false]) {
+    const pool = new Pool();
+    const [a, b] = [await pool.start('a'), await pool.start('b')];
+    if (isBroadcast) a.bus.broadcast(new Uint8Array(3 * mebibyte));
+    else a.bus.send('b', new Uint8Array(3 * mebibyte));
+    await a.bus.stop(1_000);
+    assert.deepEqual(b.lengths, [3 * mebibyte]);
+  }
+});

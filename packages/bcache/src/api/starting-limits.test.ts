@@ -144,3 +144,20 @@ test("a reopened namespace keeps its limits, and counts a peer's writes against 
   assert.equal(reports.stats().keys, 5);
   await closeAll([a, b]);
 });
+
+test('received entries count against the size limit of their namespace, and an oversized one displaces none', async (context) => {
+  const { cache } = await joined(context, { maxKeys: 100 });
+  const products = cache.namespace('products', { maxBytes: 50_000, maxKeys: 1_000 });
+  assert.deepEqual([products.has('p0'), products.has('p299')], [false, true]);
+  const { keys, bytes } = products.stats();
+  assert.ok(keys > 200 && bytes <= 50_000, `${keys} keys with ${bytes} bytes`);
+});
+
+test('a namespace that gets its own limits frees its room in those of the cache', async () => {
+  const { cache } = await local({ maxKeys: 20, maxBytes: 30_000 });
+  for (let i = 0; i < 20; i++) cache.namespace('reports').set(`r${i}`, 'x'.repeat(1_000));
+  cache.namespace('reports', { maxKeys: 100 });
+  for (let i = 0; i < 20; i++) cache.set(`k${i}`, 'x'.repeat(1_000));
+  assert.deepEqual([cache.stats().keys, cache.stats().evictions], [40, 0]);
+  await closeAll([cache]);
+});

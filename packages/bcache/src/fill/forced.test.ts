@@ -139,3 +139,18 @@ test('every method that fills can force a refresh', async () => {
   assert.throws(() => wrapped.with({ ttl: '1s' } as never), { code: 'bad-argument' });
   await cache.close();
 });
+
+test('a forced refresh of a stale value reports its failure to its caller only', async () => {
+  const { cache, clock } = await local<string>();
+  const options = { ttl: '1s', grace: '1h' } as const;
+  await cache.getOrSet('k', () => 'old', options);
+  clock.pass(2_000);
+  const errors: unknown[] = [];
+  cache.on('error', (error) => errors.push(error));
+  await assert.rejects(
+    cache.getOrSet('k', () => Promise.reject(new Error('down')), { ...options, ...forced }),
+    /down/,
+  );
+  assert.deepEqual(errors, []);
+  await cache.close();
+});

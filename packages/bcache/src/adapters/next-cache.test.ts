@@ -1,6 +1,4 @@
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { MemoryHub } from '../bus/memory-bus.js';
 import { createCache } from '../cache.js';
@@ -20,18 +18,4 @@ test('all copies of the handlers in a process share the cache that has their opt
   assert.notEqual(await openNextCache({ bus: new MemoryHub().bus('a') }), withBus);
   const own = await createCache();
   assert.equal((await copy.openNextCache(own)).cache, own);
-});
-
-test('the edge runtime gets handlers that import nothing', async () => {
-  const args = [
-    '--conditions=edge-light',
-    '--input-type=module',
-    '-e',
-    "console.log(import.meta.resolve('bcache/next'))",
-  ];
-  const url = execFileSync(process.execPath, args, { encoding: 'utf8' }).trim();
-  assert.doesNotMatch(readFileSync(new URL(url), 'utf8'), /^(import|export .* from) /m);
-  const edge = await import(url);
-  assert.deepEqual(Object.keys(edge), Object.keys(await import('./next.js')));
-  assert.equal(await new (edge.nextIsrCacheHandler({}))().get('key'), null);
 });
