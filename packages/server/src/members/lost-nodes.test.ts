@@ -275,3 +275,58 @@ test('the nodes of another cluster or of none do not count, although they share 
   assert.deepEqual(nodesOf('ours', pool), [{ name: 'node1', status: 'alive', raftId: 1, lostNodes: ['x'] }]);
   assert.deepEqual(nodesOf(undefined, pool), []);
 });
+
+test('a follower changes nothing in the list', () => {
+  const { lost, observer, join, remove } = cluster();
+  const follower = observer().lost;
+  remove('c');
+  follower.receive(1, lost.down.record, true);
+  const { record } = follower.down;
+  join('d');
+  remove('b');
+  assert.equal(follower.down.record, record);
+});
+
+test('a node that is already replaced does not use up the next new member', () => {
+  const { lost, join, report, drop, remove } = cluster();
+  report('c', 'failed');
+  join('d');
+  remove('b');
+  join('e');
+  drop('c');
+  assert.deepEqual(lost.list(), []);
+});
+
+test('a leader that has been upgraded is no longer read through gossip', () => {
+  const { lost, observer, remove } = cluster();
+  const follower = observer().lost;
+  follower.receive(1, undefined, true);
+  remove('c');
+  follower.receive(1, lost.down.record, true);
+  follower.poll();
+  assert.deepEqual(follower.list(), ['c']);
+});
+
+test('the outdated tag of a failed member of an earlier version is ignored', () => {
+  const { gossip, lost } = cluster();
+  gossip.set('b', { ...gossip.get('b')!, status: 'failed', lostNodes: ['x'] });
+  lost.receive(2, undefined, false);
+  lost.poll();
+  assert.deepEqual(lost.list(), []);
+});
+
+test('a member that returns is taken off the list, and a removed node that gossip still sees is not lost', () => {
+  const { lost, report, drop } = cluster();
+  report('c', 'failed');
+  report('c', 'alive');
+  drop('b');
+  report('b', 'left');
+  assert.deepEqual(lost.down.record.nodes, []);
+});
+
+test('a node that has announced its shutdown counts as having left, even after it has failed', () => {
+  const tags: PoolMember['tags'] = new Map(
+    Object.entries(encodeTags({ raftId: 1, cluster: 'c', isTerminating: true })),
+  );
+  assert.equal(nodesOf('c', [{ name: 'a', status: 'failed', tags } as PoolMember])[0]!.status, 'left');
+});

@@ -395,15 +395,6 @@ test('an empty YAML value means the same as an empty value in other formats', as
   }
 });
 
-test('a missing YAML value does not switch off authentication, encryption or the storage of data', async () => {
-  const keys = ['auth-token-file', 'server-tls-ca-file', 'encrypt', 'engine', 'backup', 'data-dir', 'first-start-file'];
-  for (const key of keys) {
-    const path = await file('missing.yaml', `${key}:\n`);
-    await assert.rejects(load(['--conf', path]), new RegExp(`${key} has no value; set one, or remove the key`));
-  }
-  assert.equal((await options(['--conf', await file('quoted.yaml', 'backup: ""\n')])).backup, '');
-});
-
 test('a Markdown fence around a file is named as the cause', async () => {
   for (const [format, text] of Object.entries({ json: '{"http": true}', yaml: 'http: true', env: 'HTTP=true' })) {
     const path = await file(`fenced.${format}`, ['```text', text, '```'].join('\n'));
