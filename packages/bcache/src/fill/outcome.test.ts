@@ -72,3 +72,21 @@ test('batches and wrapped functions report the outcome of each key, and a failur
   await assert.rejects(cache.getOrSet('a', String, { onOutcome: 1 as never }), /onOutcome must be a function/);
   await cache.close();
 });
+
+test('an expired value from the second tier is stale if the filler fails', async () => {
+  const { cache, clock } = await local<string>({ store: new MapStore(), maxKeys: 1, ttl: '1s', grace: '1h' });
+  cache.on('error', () => {});
+  await cache.set('k', 'stored').flush();
+  cache.set('other', 'evicts k');
+  clock.pass(2_000);
+  assert.equal(await ask(cache, () => Promise.reject(new Error('down'))), 'stored stale');
+  await cache.close();
+});
+
+test('concurrent callers all get the value from the second tier, and none runs its filler', async () => {
+  const { cache } = await local<string>({ store: new MapStore(), maxKeys: 1 });
+  await cache.set('k', 'stored').flush();
+  cache.set('other', 'evicts k');
+  assert.deepEqual(await Promise.all([ask(cache, String), ask(cache, String)]), ['stored hit', 'stored hit']);
+  await cache.close();
+});
