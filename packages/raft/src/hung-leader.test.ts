@@ -11,9 +11,10 @@ import type { RaftNodeOptions } from './options.js';
 class DelayedCluster extends TestCluster {
   readonly clock = new HandClock();
   readonly writeMs = new Map<NodeId, number>();
+  isDurable = false;
 
   override start(id: NodeId, options: Partial<RaftNodeOptions<string | undefined>> = {}): Promise<TextNode> {
-    const storage: LogStorage = new MemoryStorage();
+    const storage: LogStorage = Object.assign(new MemoryStorage(), { isDurable: this.isDurable });
     const append = storage.append.bind(storage);
     storage.append = (entries, hardState) => {
       void append(entries, hardState);
@@ -54,4 +55,17 @@ test('a leader with a hung disk hands over only to voters that can store their v
     await cluster.during(cluster[Symbol.asyncDispose]());
     assert.equal(hasHandedOver, handsOver, `writes of ${followerMs} ms`);
   }
+});
+
+test('a durable leader acknowledges a write before its own disk has it, but only once a quorum has stored it', async () => {
+  const cluster = new DelayedCluster();
+  cluster.isDurable = true;
+  const leader = await cluster.during(cluster.bootstrap(3));
+  cluster.writeMs.set(1, 250).set(2, 50).set(3, 100);
+  const startMs = cluster.clock.monotonicMs();
+  await cluster.during(leader.propose(utf8('a=1')));
+  const tookMs = cluster.clock.monotonicMs() - startMs;
+  const { writingForMs } = leader.status();
+  await cluster.during(cluster[Symbol.asyncDispose]());
+  assert.ok(tookMs >= 100 && tookMs < 250 && writingForMs >= 100, `${tookMs} ms of virtual time`);
 });

@@ -171,3 +171,22 @@ test('a single server is not probed, and no timer runs while nothing waits', asy
   await pass(500);
   assert.equal(timers(), count);
 });
+
+test('short silences do not add up, and many calls share one timer', async () => {
+  const { clock, detector, suspect, pass } = start('ok');
+  for (let round = 0; round < 10; round++) {
+    detector.watch(suspect);
+    await pass(50);
+    suspect.add('progress');
+    await pass(50);
+  }
+  assert.deepEqual([suspect.probes.length, clock.pendingTimers], [0, 1]);
+});
+
+test('a server that makes progress during a comparison keeps its calls', async () => {
+  const { suspect, pass } = start('ok');
+  await pass(200);
+  suspect.add('progress');
+  await pass(150);
+  assert.equal(suspect.moves, 0);
+});

@@ -332,3 +332,17 @@ test('the former names of two methods still work', async (t) => {
     assert.equal(mock.calls[0]!.arguments[0], call);
   }
 });
+
+test('a fast upload shortens the time that the next one may take, until one fails', async () => {
+  const server = await connected();
+  const upload = (): number => {
+    void server.call({ isMovable: true, deadlineMs: server.clock.monotonicMs() + 1_000 }, Buffer.alloc(16_000));
+    return server.session.uploadMs;
+  };
+  const initialMs = upload();
+  server.clock.pass(10);
+  await server.send(response(1, 'ok'));
+  assert.deepEqual([initialMs, Math.round(upload())], [500, 30]);
+  server.clock.pass(1_000);
+  assert.equal(upload(), initialMs);
+});

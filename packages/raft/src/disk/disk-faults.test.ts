@@ -502,3 +502,16 @@ test('if the directory cannot be synced after a rename, the snapshot fails with 
   assert.equal(storage.reclaimableBytes, 0);
   await storage.close();
 });
+
+test('after a crash, a snapshot that was ahead of the log replaces it', async () => {
+  const disk = new SimulatedDisk();
+  const storage = await open(disk);
+  await storage.append(entriesOf(1, 1, 3), { term: 1, vote: 0, commit: 3 });
+  await writeState(storage, metadataOf(5, 1), 'state');
+  disk.crash();
+  const after = await open(disk);
+  assert.deepEqual([after.firstIndex(), after.lastIndex(), after.initialState().hardState.commit], [6, 5, 5]);
+  await after.append(entriesOf(1, 6, 6), undefined);
+  disk.crash();
+  assert.deepEqual(allOf(await open(disk)), entriesOf(1, 6, 6));
+});

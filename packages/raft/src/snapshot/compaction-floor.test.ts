@@ -20,3 +20,17 @@ test('a lagging follower keeps its entries while it is silent, until it needs a 
   assert.equal(floor(0, matchIndex + 1), matchIndex);
   assert.equal(floor(0, matchIndex + 2), matchIndex + 5);
 });
+
+test('nothing is kept for a member that has exited, but only once it is inactive', () => {
+  const network = new Network([1, 2, 3], { checkQuorum: true });
+  const leader = network.elect(1);
+  const follower = () => leader.status().peers.find(({ id }) => id === 3)!;
+  const floor = () => compactionFloor(leader.status(), undefined, 0, 1, (id) => id === 3);
+  const { matchIndex } = follower();
+  network.isolate(3);
+  leader.propose(utf8('x'));
+  network.settle();
+  assert.equal(floor(), matchIndex);
+  while (follower().mayBeActive) network.tick(1, [1]);
+  assert.equal(floor(), matchIndex + 1);
+});

@@ -180,3 +180,20 @@ test('a deletion in several shards has an unknown outcome if only some of them f
   clock.stand(2 * sessionTtlMs);
   assert.equal((await remove(3)).type, ReplyType.sessionExpired);
 });
+
+test('a session that an earlier version has opened still applies each write once', async (t) => {
+  const { clock, append, value } = await setUp(t);
+  for (const delayMs of [0, lateMs]) {
+    clock.stand(delayMs);
+    assert.equal((await append('1', { session: 7, sequence: 1, lowestUnanswered: 1 })).type, ReplyType.ok);
+  }
+  assert.equal(await value(), '1');
+});
+
+test('clearing the cache includes a shard that was just added', async (t) => {
+  const { engine, node } = await setUp(t, { isCluster: true });
+  const [first, added] = engine.servers;
+  engine.assignSlots([0, 99, added], [100, 16_383, first]);
+  await node().write({ type: CommandType.clear });
+  assert.deepEqual([first.received.at(-1), added.received], ['FLUSHDB', ['FLUSHDB']]);
+});

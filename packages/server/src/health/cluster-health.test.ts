@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { mock, test } from 'node:test';
 import { timeoutScale } from '@dcache/base';
 import { HandClock } from '@dcache/testing';
 import { DownList } from '../members/down-list.js';
 import { ClusterHealth, type ClusterHealthOptions } from './cluster-health.js';
-import { encodeReport } from './health-report.js';
+import { decodeReport, encodeReport, type HealthReport } from './health-report.js';
 
 const longSeconds = 10 * timeoutScale;
 
@@ -30,21 +30,32 @@ function member(id: 1 | 2) {
     commitIndex: 0,
     lastIndex: 0,
     writingForMs: 0,
+    isDiskFull: false,
     forsaken: new Set(),
     progress: id === 1 ? [{ id: 2, matchIndex: 0 }] : [],
     confState: { voters: [1, 2], votersOutgoing: [], learners: [] },
   };
   const log = { id, isLeader: id === 1, leader: () => 1, status: () => status, node: {} };
+  const down = new DownList(() => 'c');
+  const sent: HealthReport[] = [];
+  const lostNodes = { down, receive: mock.fn(), poll: mock.fn() };
+  const memory = { keptBytes: 0, maxBytes: 1, refusals: 0 };
   const health = new ClusterHealth({
     log: log as unknown as ClusterHealthOptions['log'],
-    links: { sendFrame: () => 'sent', ensureConnected: () => true },
+    links: {
+      sendFrame: (_to, _kind, bytes) => {
+        sent.push(decodeReport(bytes));
+        return 'sent';
+      },
+      ensureConnected: () => true,
+    },
     gossip: () => [],
     hasDisks: true,
     nameOf: String,
     backup: () => undefined,
     volume: () => ({ isFull: false, maxBytes: Number.POSITIVE_INFINITY }),
-    memory: () => ({ keptBytes: 0, maxBytes: 1, refusals: 0 }),
-    lostNodes: { down: new DownList(() => 'c'), receive() {}, poll() {} },
+    memory: () => memory,
+    lostNodes,
     clock,
   });
   health.start();
@@ -56,7 +67,7 @@ function member(id: 1 | 2) {
       clock.pass(1_000);
     }
   };
-  return { health, status, hear, run, clock };
+  return { health, status, hear, run, clock, sent, lostNodes, memory };
 }
 
 test('a busy follower that stays a second behind its leader is not stuck', () => {
@@ -145,4 +156,48 @@ test('a follower is stuck while the leader does not receive its reports', () => 
   assert.equal(health.node.checkStuckAlone(), true);
   run(() => hear(0));
   assert.equal(health.node.checkStuck(), undefined);
+});
+
+test('members exchange the list of failed nodes in their reports, and update it periodically', () => {
+  const { health, clock, sent, lostNodes } = member(1);
+  const down = {
+    version: 3,
+    nodes: [
+      { name: 'a', isReplaced: true },
+      { name: 'b', isReplaced: false },
+    ],
+  };
+  const report = { heard: [1], backup, isStuck: false, appliedIndex: 0 };
+  health.receive(2, encodeReport({ ...report, assessment, down }));
+  health.receive(2, encodeReport({ ...report, assessment: undefined, down }));
+  health.receive(2, encodeReport({ ...report, assessment: undefined }));
+  assert.deepEqual(
+    lostNodes.receive.mock.calls.map((call) => call.arguments),
+    [
+      [2, down, true],
+      [2, down, false],
+      [2, undefined, false],
+    ],
+  );
+  lostNodes.down.merge(down, /* isFromLeader */ false);
+  clock.pass(1_000);
+  assert.deepEqual([sent.at(-1)!.down, lostNodes.poll.mock.callCount()], [down, 1]);
+});
+
+test('the leader warns while a full cache rejects writes', () => {
+  const { health, memory } = member(1);
+  const isFull = (): boolean => health.assessment.warnings.some((warning) => warning.includes('cache is full'));
+  memory.keptBytes = 1;
+  assert.equal(isFull(), false);
+  memory.refusals++;
+  assert.equal(isFull(), true);
+});
+
+test('a follower that is behind is stuck alone until it catches up, and a full disk does not count as hung', () => {
+  const { health, status, hear, run } = member(2);
+  Object.assign(status, { isDiskFull: true, writingForMs: longSeconds * 1_000 });
+  run(hear);
+  assert.deepEqual([health.node.checkStuckAlone(), health.node.hasHungDisk], [true, false]);
+  status.appliedIndex = longSeconds;
+  assert.equal(health.node.checkStuckAlone(), false);
 });

@@ -53,3 +53,15 @@ test('a voter that responds again no longer counts as unreachable', async () => 
     assert.equal(await isLocal(), false, later);
   }
 });
+
+test('a node that has a leader has a local outage only if it is stuck alone', () => {
+  for (const isStuckAlone of [false, true]) {
+    const outage = new LocalOutage({
+      status: () => ({ id: 1, leader: 2, confState: { voters: [1, 2, 3] } }) as never,
+      health: { checkStuckAlone: () => isStuckAlone },
+      survey: () => new Map([[2, { hasLeader: true }]]),
+      probeHost: async () => true,
+    });
+    assert.equal(outage.poll(), isStuckAlone);
+  }
+});
