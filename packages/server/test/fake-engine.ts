@@ -16,6 +16,7 @@ import { SoloCache } from '#src/solo/solo-cache.js';
 
 export const requestTimeoutMs = 1_000;
 const host = 'engine';
+const realOpen = EngineConnection.open;
 
 /** A reply in which text stands for bytes. */
 type PlainReply = EngineReply | string | readonly PlainReply[];
@@ -191,7 +192,11 @@ export class FakeEngine {
       signal.addEventListener('abort', () => connection.close());
       return connection as unknown as EngineConnection;
     };
-    test.mock.method(EngineConnection, 'open', open);
+    // `test.mock` would leave the first replacement in place if a test creates several engines.
+    EngineConnection.open = open;
+    test.after(() => {
+      EngineConnection.open = realOpen;
+    });
   }
 
   /** Gives all servers the same view of a cluster. */
