@@ -59,7 +59,7 @@ test('a full store warns, takes a higher limit, and is trimmed by removeOnComple
 test('requests that are too large for the heap fail without effect, and the process goes on', async (t) => {
   const { client } = await start(t, { scriptTimeoutMs: 60_000 });
   await assert.rejects(client.eval("for i = 1, 900000 do redis.call('HSET', i, 'a', 1) end", 0), /nothing was done/);
-  await assert.rejects(client.sadd('set', new Array(400_000).fill('a')), /at most \d+ arguments/);
+  await assert.rejects(client.sadd('set', new Array(400_000).fill('a')), /more than \d+ arguments/);
   await assert.rejects(client.eval("while true do redis.call('PUBLISH', 'c', 'm') end", 0), /nothing was done/);
   assert.equal(await client.exists('1', 'set'), 0);
   for (let round = 0; round < 4; round++) await client.rpush('list', new Array(100_000).fill(1));
