@@ -90,3 +90,23 @@ test('concurrent callers all get the value from the second tier, and none runs i
   assert.deepEqual(await Promise.all([ask(cache, String), ask(cache, String)]), ['stored hit', 'stored hit']);
   await cache.close();
 });
+
+test('with peers, no filler runs if a concurrent read has loaded the value from the second tier', async () => {
+  const [a, b] = await pair<string>({ store: new MapStore(), maxKeys: 1 });
+  await a.set('k', 'stored').flush();
+  await a.set('other', 'evicts k').flush();
+  await until('both nodes have evicted k', () => b.has('other'));
+  assert.deepEqual(await Promise.all([a.async.get('k'), ask(a, String)]), ['stored', 'stored hit']);
+  await closeAll([a, b]);
+});
+
+test('an expired value that a concurrent read has loaded from the second tier is stale if the filler fails', async () => {
+  const { cache, clock } = await local<string>({ store: new MapStore(), maxKeys: 1, ttl: '1s', grace: '1h' });
+  cache.on('error', () => {});
+  await cache.set('k', 'stored').flush();
+  cache.set('other', 'evicts k');
+  clock.pass(2_000);
+  const results = [cache.async.get('k'), ask(cache, () => Promise.reject(new Error('down')))];
+  assert.deepEqual(await Promise.all(results), [undefined, 'stored stale']);
+  await cache.close();
+});
