@@ -104,6 +104,18 @@ test('a node with a hung disk ends its watches without waiting for an election',
   assert.deepEqual(doubts, ['replaced']);
 });
 
+test('clients that keep values are also told if a disk turns out to hang during an election', () => {
+  const watched = new Watched();
+  const doubts: string[] = [];
+  watched.feed.listen(({ kind }) => void doubts.push(kind));
+  watched.hasLeader = false;
+  watched.clock.pass(progressIntervalMs / 2);
+  assert.equal(doubts.length, 0);
+  watched.hasHungDisk = true;
+  watched.clock.pass(progressIntervalMs / 2);
+  assert.deepEqual(doubts, ['replaced']);
+});
+
 test('a node that stops, or has had no leader for longer than an election, ends its watches so that they continue elsewhere', async () => {
   const watched = new Watched();
   const { service, clock, feed } = watched;
