@@ -48,12 +48,6 @@ export const serverBugs = [
     edits: [['promise.lend(leaseMargin * requestedMs);', '']],
   },
   {
-    name: 'opens-a-lease-too-early',
-    story: 'a lease opens while the log has entries whose keys are not counted',
-    file: 'raft/dist/read/read-lease.js',
-    edits: [['if (applied < Math.min(this.#lastUncountedIndex, this.#options.core().lastIndex))', 'if (false)']],
-  },
-  {
     name: 'takes-the-leaders-word',
     story: 'a task runs again when its leader has forgotten it, although its entry is still in the log',
     file: 'redis/dist/execution/sent-tasks.js',

@@ -32,6 +32,12 @@ const unitBugs = [
     file: 'redis/dist/connection/outage-rules.js',
     edits: [["return kind !== 'normal' ||", 'return true ||']],
   },
+  {
+    name: 'opens-a-lease-too-early',
+    story: 'a lease opens while the log has entries whose keys are not counted',
+    file: 'raft/dist/read/read-lease.js',
+    edits: [['if (applied < Math.min(this.#lastUncountedIndex, this.#options.core().lastIndex))', 'if (false)']],
+  },
 ].map((bug) => ({ test: bug.file.replace(/js$/, 'test.js'), ...bug }));
 
 export const testBugs = [...syncBugs, ...unitBugs, ...orderBugs, ...aheadTestBugs];

@@ -165,6 +165,18 @@ test('a holder counts an entry from before its acknowledgement until it is appli
   assert.deepEqual([cluster.readers[2]!.counted.size, cluster.hasLease(2)], [0, true]);
 });
 
+test('a lease stays closed until the entries from before its request are applied, because they are not counted', async () => {
+  await using cluster = new LeaseCluster();
+  const leader = await cluster.bootstrap(3);
+  cluster.intercept = (message) => (message.type === MessageType.append ? undefined : message);
+  const write = leader.propose(utf8('a=1'));
+  await cluster.pass(0);
+  assert.deepEqual([await cluster.renew(1), cluster.readers[1]!.counted.size], [false, 0]);
+  cluster.intercept = (message) => message;
+  await cluster.finish(write);
+  assert.equal(await cluster.renew(1), true);
+});
+
 test('a holder that stops storing entries delays writes once, past the end of its lease and for less than 200 ms', async () => {
   for (const failsAfterMs of [0, 30, 50, 65]) {
     await using cluster = new LeaseCluster();
