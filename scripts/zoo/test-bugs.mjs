@@ -54,11 +54,16 @@ export function missingTests() {
   });
 }
 
-/** Returns a finding if an assertion of the test fails with the bug, and the test passes without it. */
-export function huntWithTest(bug) {
+/**
+ * Returns a finding if the test passes without the bug, and with it fails an assertion or runs for longer than `timeoutMs`.
+ */
+export function huntWithTest(bug, timeoutMs) {
   const test = pathOf(bug.test);
-  const run = (env) => spawnSync(process.execPath, [test], { env: { ...process.env, ...env }, encoding: 'utf8' });
-  const { stdout } = run({ ZOO_BUG: bug.name, NODE_OPTIONS: `--import=${new URL('plant.mjs', import.meta.url)}` });
-  if (!stdout.includes('ERR_ASSERTION') || run({}).status !== 0) return undefined;
-  return { seed: 1, check: 'test', message: `${bug.test} fails` };
+  const options = { encoding: 'utf8', timeout: timeoutMs, killSignal: 'SIGKILL' };
+  const run = (env) => spawnSync(process.execPath, [test], { ...options, env: { ...process.env, ...env } });
+  const plant = new URL('plant.mjs', import.meta.url);
+  const { stdout, error } = run({ ZOO_BUG: bug.name, NODE_OPTIONS: `--import=${plant}` });
+  const hasTimedOut = error?.code === 'ETIMEDOUT';
+  if (!(hasTimedOut || stdout.includes('ERR_ASSERTION')) || run({}).status !== 0) return undefined;
+  return { seed: 1, check: hasTimedOut ? 'no end' : 'test', message: `${bug.test} fails` };
 }

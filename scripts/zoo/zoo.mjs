@@ -52,7 +52,7 @@ const quick = new Set([
   'each-term-has-a-new-lease',
   'counts-no-keys',
 ]);
-/** A bug can cause an endless loop. A seed that takes longer than this counts as such; in milliseconds. */
+/** A bug can cause an endless loop. A seed or test that takes longer than this counts as such; in milliseconds. */
 const longestSeedMs = 120_000;
 
 function readOptions() {
@@ -190,7 +190,7 @@ function control(folder, bug, seed) {
 }
 
 async function hunt(bug, { seeds, quick: isQuick }, folder) {
-  if (testBugs.includes(bug)) return huntWithTest(bug);
+  if (testBugs.includes(bug)) return huntWithTest(bug, longestSeedMs);
   if (commandBugs.includes(bug)) return huntWithCommands(bug, seeds);
   const file = join(folder, `${bug.name}.mjs`);
   await bundle(file, bug);
