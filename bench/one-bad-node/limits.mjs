@@ -31,8 +31,10 @@ const firstLimits = {
   killed: { sentinel: [0, 0], balanced: [0, 0], service: [0, 0], http: [1, 1] },
   vanished: { http: [6, 6] },
   frozen: { http: [16, 16] },
-  'cut-off': { sentinel: [100, 0], balanced: [29, 27], service: [34, 34], http: [12, 12] },
-  'one-link': { sentinel: [0, 0], balanced: [27, 27], service: [34, 34], http: [12, 12] },
+  // A follower becomes unready up to 1.5 s after it has lost its leader, and HAProxy needs up to 2 s more. A third of
+  // the requests in that time are 15%.
+  'cut-off': { sentinel: [100, 0], balanced: [29, 27], service: [34, 34], http: [12, 15] },
+  'one-link': { sentinel: [0, 0], balanced: [27, 27], service: [34, 34], http: [15, 15] },
   'hung-disk': { sentinel: [18, 0], balanced: [26, 19], service: [34, 34], http: [24, 15] },
 };
 /** The highest percentage of requests that take more than 250 ms, while one disk is slow. */
