@@ -138,13 +138,8 @@ export const serverBugs = [
   {
     name: 'old-snapshot-goes-first',
     story: 'the old snapshot is deleted before the name of the new one is durable',
-    file: 'raft/dist/disk/disk-storage.js',
-    edits: [
-      [
-        'await this.#fileSystem.syncDirectory(this.#directory);\n        this.#snapshot = metadata;',
-        'this.#snapshot = metadata;',
-      ],
-    ],
+    file: 'raft/dist/disk/snapshot-directory.js',
+    edits: [['await this.#fileSystem.syncDirectory(this.#directory);', '']],
   },
   {
     name: 'cuts-one-frame-more',

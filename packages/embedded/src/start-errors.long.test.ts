@@ -58,7 +58,7 @@ for (const [name, start] of Object.entries(starts))
     for (const [ending, damage] of [
       ['identity.json', cut],
       ['.wal', cut],
-      ['.snap', cut],
+      ['.state', cut],
       ['.wal', rmSync],
     ] as const) {
       const dataDir = mkdtempSync(join(root, 'd'));

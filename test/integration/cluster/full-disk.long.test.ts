@@ -1,6 +1,16 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, rmdirSync, rmSync, statfsSync, statSync, truncateSync } from 'node:fs';
+import {
+  lstatSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmdirSync,
+  rmSync,
+  statfsSync,
+  statSync,
+  truncateSync,
+} from 'node:fs';
 import { appendFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -87,7 +97,7 @@ describe('full disks', { skip }, () => {
     const { bsize, blocks } = statfsSync(disk);
     const usedBytes = readdirSync(disk, { recursive: true, encoding: 'utf8' })
       .filter((file) => !file.endsWith('.tmp'))
-      .reduce((sum, file) => sum + (statSync(join(disk, file), { throwIfNoEntry: false })?.size ?? 0), 0);
+      .reduce((sum, file) => sum + (lstatSync(join(disk, file), { throwIfNoEntry: false })?.size ?? 0), 0);
     return blocks * bsize - usedBytes < 16 * mebibyte && isFull(node);
   }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
+import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
@@ -281,6 +281,19 @@ test('the released version opens a data directory that this version has created'
   node.bin = (await builtRelease()).server;
   await new Cluster([node.start()]).formed(1);
   assert.equal((await node.get('key')).text, 'kept');
+
+  // The released version replaces the snapshot, and this version continues with the new one.
+  const snapshots = () => readdirSync(join(folder, 'downgrade', 'raft')).filter((name) => /\.(snap|state)$/.test(name));
+  const link = snapshots().find((name) => name.endsWith('.snap'))!;
+  const value = 'v'.repeat(800_000);
+  for (const key of ['a', 'b', 'c']) await node.set(key, value);
+  await eventually('the released version has written a snapshot', () => !snapshots().includes(link));
+  assert.equal(await node.stop(), 0, node.output);
+  node.bin = dcacheBin;
+  await new Cluster([node.start()]).formed(1);
+  assert.equal((await node.get('key')).text, 'kept');
+  assert.ok((await node.get('c')).text === value);
+  await eventually('one snapshot and its link remain', () => snapshots().length === 2);
 });
 
 test('the released version and this one exclude each other from a data folder', {

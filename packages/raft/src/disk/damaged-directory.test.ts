@@ -8,7 +8,7 @@ import { DiskStorage, type DiskStorageOptions } from './disk-storage.js';
 import { readSmallFile, replaceFile, syncDirectories } from './durable-file.js';
 import { NewestSegment } from './newest-segment.js';
 import { SimulatedDisk } from './simulated-disk.js';
-import { snapshotName } from './snapshot-file.js';
+import { snapshotName } from './snapshot-directory.js';
 
 const directory = '/log';
 

@@ -4,12 +4,12 @@ import { SeededRandom, silentLogger } from '@dcache/base';
 import { HandClock, seedCount, turn } from '@dcache/testing';
 import { codeOf } from '#test/cluster.js';
 import { allOf, entriesOf, metadataOf, writeState } from '#test/storage.js';
-import { type Entry, EntryType, type HardState } from '../core/message.js';
+import { type Entry, EntryType, type HardState, type SnapshotMetadata } from '../core/message.js';
 import { RaftError } from '../errors.js';
 import { DiskStorage, type DiskStorageOptions } from './disk-storage.js';
 import { segmentName } from './segment-store.js';
 import { SimulatedDisk } from './simulated-disk.js';
-import { snapshotName } from './snapshot-file.js';
+import { snapshotName } from './snapshot-directory.js';
 
 const directory = '/log';
 
@@ -41,6 +41,13 @@ async function isSettled(promise: Promise<unknown>): Promise<boolean> {
   await settle();
   return settled;
 }
+
+const snapshotFilesOn = (disk: SimulatedDisk): Set<string> =>
+  new Set(disk.list(directory).filter((name) => name.startsWith('snapshot')));
+
+/** The file of a snapshot, and the link to it. */
+const namesOf = (metadata: SnapshotMetadata): Set<string> =>
+  new Set([snapshotName(metadata), snapshotName(metadata).replace('.state', '.snap')]);
 
 test('appends and votes complete only after a sync (pitfalls 2 and 3)', async () => {
   const disk = new SimulatedDisk();
@@ -372,7 +379,7 @@ test('after a power failure, a snapshot is complete or does not exist (pitfall 7
     let text = '';
     for await (const chunk of stored!.chunks()) text += Buffer.from(chunk).toString();
     assert.equal(text, index === 5 ? 'five' : 'ten'.padEnd(5000, '.'));
-    assert.equal(disk.list(directory).filter((name) => name.startsWith('snapshot')).length, 1);
+    assert.deepEqual(snapshotFilesOn(disk), namesOf(stored!.metadata));
     await after.close();
   }
 });
@@ -401,7 +408,7 @@ test('a snapshot with a flipped bit causes an error with file and offset', async
   const stored = await storage.openSnapshot();
   await assert.rejects(async () => {
     for await (const _ of stored!.chunks());
-  }, /snapshot-.*\.snap at offset \d+/);
+  }, /snapshot-.*\.state at offset \d+/);
 });
 
 test('segments that a snapshot covers are removed, and the remaining ones are complete without them', async () => {
@@ -466,8 +473,7 @@ for (const indexes of [
       const newest = metadataOf(9, 1);
       assert.equal((await storage.openSnapshot())?.metadata.index, 9);
       await storage.applySnapshot(newest, undefined);
-      const names = disk.list(directory).filter((name) => name.startsWith('snapshot'));
-      assert.deepEqual(names, [snapshotName(newest)]);
+      assert.deepEqual(snapshotFilesOn(disk), namesOf(newest));
       await storage.close();
     });
 

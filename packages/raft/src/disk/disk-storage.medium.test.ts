@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { closeSync, constants, openSync } from 'node:fs';
-import { mkdir, open as openFile, readdir, stat } from 'node:fs/promises';
+import { mkdir, open as openFile, readdir, readFile, rename, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
@@ -66,7 +66,7 @@ test('new files are accessible only to their user, and existing directories keep
   await writeState(storage, metadataOf(50, 1), 'state');
   const modeOf = async (path: string): Promise<number> => (await stat(path)).mode & 0o777;
   const names = await readdir(directory);
-  for (const made of ['identity.json', 'lock', '.wal', '.snap'])
+  for (const made of ['identity.json', 'lock', '.wal', '.state'])
     assert.ok(
       names.some((name) => name.endsWith(made)),
       `${made} is among ${names.join(', ')}`,
@@ -75,6 +75,23 @@ test('new files are accessible only to their user, and existing directories keep
   await storage.close();
   for (const path of [directory, dirname(directory)]) assert.equal(await modeOf(path), 0o700, path);
   assert.equal(await modeOf(above), 0o755);
+});
+
+test('no regular file ends in .snap, and the link with that name survives a move (real files)', {
+  skip: onlyOnLinux,
+}, async () => {
+  const directory = join(folder, 'before-move');
+  const storage = await DiskStorage.open({ directory, segmentBytes: 65_536 });
+  await writeState(storage, metadataOf(50, 1), 'the state');
+  await storage.close();
+  const moved = join(folder, 'after-move');
+  await rename(directory, moved);
+  const files = (await readdir(moved, { withFileTypes: true })).filter(({ name }) => name.endsWith('.snap'));
+  assert.deepEqual(
+    files.map((file) => [file.name, file.isSymbolicLink()]),
+    [['snapshot-0000000000000050-1.snap', true]],
+  );
+  assert.match(await readFile(join(moved, files[0]!.name), 'latin1'), /the state/);
 });
 
 test("a sync does not wait for Node's thread pool (pitfall 37)", { skip: onlyOnLinux }, async () => {

@@ -16,7 +16,8 @@ import { claimDirectory, foreignClusterError, type Identity, writeIdentity } fro
 import { readRecords } from './log-record.js';
 import { LogWriter } from './log-writer.js';
 import { SegmentStore } from './segment-store.js';
-import { createSnapshotFile, openSnapshotFile, parseSnapshotName, snapshotName } from './snapshot-file.js';
+import { SnapshotDirectory } from './snapshot-directory.js';
+import { createSnapshotFile, openSnapshotFile } from './snapshot-file.js';
 import { StoredEntries } from './stored-entries.js';
 
 /** Default size of a log file. */
@@ -59,14 +60,15 @@ export interface DiskStorageOptions {
  * or sync is final: the state on disk is unknown afterwards, and a later successful sync does not prove that the data
  * is durable. (Rebello et al., "Can Applications Recover from fsync Failures?", ATC 2020)
  *
- * Files in the directory: `identity.json`, `lock` and its socket, `log-….wal` (see `segment.ts`), `snapshot-….snap`
- * (see `snapshot-file.ts`), `newest-…` (see `newest-segment.ts`).
+ * Files in the directory: `identity.json`, `lock` and its socket, `log-….wal` (see `segment.ts`), `snapshot-…`
+ * (see `snapshot-directory.ts`), `newest-…` (see `newest-segment.ts`).
  */
 export class DiskStorage implements LogStorage {
   readonly isDurable = true;
   readonly #fileSystem: FileSystem;
   readonly #directory: string;
   readonly #segments: SegmentStore;
+  readonly #snapshots: SnapshotDirectory;
   readonly #writer: LogWriter;
   readonly #unlock: () => Promise<void>;
   readonly #entries: StoredEntries;
@@ -81,8 +83,6 @@ export class DiskStorage implements LogStorage {
   #confState: ConfState = emptyConfState;
   /** The index of the last membership change that was appended. */
   #membershipChangeIndex = 0;
-  /** Numbers the temporary snapshot files. */
-  #temporaryCount = 0;
   /** Resolves when all earlier `#adoptSnapshot` calls have finished. */
   #lastAdoption: Promise<void> = Promise.resolve();
   #snapshotBytes = 0;
@@ -100,6 +100,7 @@ export class DiskStorage implements LogStorage {
     this.#segments = segments;
     this.#unlock = unlock;
     this.#logger = options.logger ?? silentLogger;
+    this.#snapshots = new SnapshotDirectory(options.fileSystem, options.directory, this.#logger);
     this.#configuredFsync = options.fsync ?? 'always';
     this.#fsync = this.#configuredFsync;
     this.#entries = new StoredEntries(segments, options.cacheBytes ?? defaultCacheBytes);
@@ -298,11 +299,10 @@ export class DiskStorage implements LogStorage {
   }
 
   writeSnapshot(metadata: SnapshotMetadata): Promise<SnapshotFile> {
-    const temporary = `snapshot-${++this.#temporaryCount}.tmp`;
     return createSnapshotFile(
       this.#fileSystem,
       this.#directory,
-      temporary,
+      this.#snapshots.nextTemporaryName(),
       metadata,
       (path, fileBytes) => this.#adoptSnapshot(path, metadata, fileBytes),
       (bytes) => {
@@ -313,7 +313,7 @@ export class DiskStorage implements LogStorage {
 
   async openSnapshot(): Promise<StoredSnapshot | undefined> {
     if (this.#snapshot === undefined) return undefined;
-    return openSnapshotFile(this.#fileSystem, this.#pathOf(this.#snapshot));
+    return openSnapshotFile(this.#fileSystem, this.#snapshots.pathOf(this.#snapshot));
   }
 
   async close(): Promise<void> {
@@ -323,10 +323,6 @@ export class DiskStorage implements LogStorage {
   }
 
   // ------------------------------------------------------------------------------------------------------ snapshots
-
-  #pathOf(metadata: SnapshotMetadata): string {
-    return `${this.#directory}/${snapshotName(metadata)}`;
-  }
 
   /**
    * Makes the complete, synced file `temporary` the current snapshot, unless a newer snapshot exists. Calls are
@@ -341,10 +337,9 @@ export class DiskStorage implements LogStorage {
   async #replaceSnapshot(temporary: string, metadata: SnapshotMetadata, fileBytes: number): Promise<void> {
     const oldSnapshot = this.#snapshot;
     if (oldSnapshot !== undefined && oldSnapshot.index >= metadata.index) return this.#fileSystem.remove(temporary);
-    await this.#fileSystem.rename(temporary, this.#pathOf(metadata));
-    await this.#fileSystem.syncDirectory(this.#directory);
+    await this.#snapshots.add(temporary, metadata);
     this.#snapshot = metadata;
-    if (oldSnapshot !== undefined) await this.#fileSystem.remove(this.#pathOf(oldSnapshot));
+    if (oldSnapshot !== undefined) await this.#snapshots.remove(oldSnapshot);
     this.#snapshotBytes = fileBytes;
   }
 
@@ -382,12 +377,7 @@ export class DiskStorage implements LogStorage {
 
   /** Finds the newest snapshot, removes incomplete files, and makes the log follow the snapshot. */
   async #recoverSnapshot(): Promise<void> {
-    const names = await this.#fileSystem.list(this.#directory);
-    const snapshots = names.filter((name) => parseSnapshotName(name) !== undefined).sort();
-    const newest = snapshots.at(-1);
-    for (const name of names)
-      if (/^snapshot-\d+\.tmp$/.test(name) || (snapshots.includes(name) && name !== newest))
-        await this.#fileSystem.remove(`${this.#directory}/${name}`);
+    const newest = await this.#snapshots.recover();
     if (newest === undefined) {
       await this.#segments.removeLeftovers(/* areObsolete */ false);
       if (this.firstIndex() === 1) return;
@@ -396,11 +386,7 @@ export class DiskStorage implements LogStorage {
         `${this.#directory}: the log begins at ${this.firstIndex()}, but there is no snapshot`,
       );
     }
-    const { metadata, fileBytes } = await openSnapshotFile(
-      this.#fileSystem,
-      `${this.#directory}/${newest}`,
-      /* shouldSync */ true,
-    );
+    const { metadata, fileBytes } = await openSnapshotFile(this.#fileSystem, newest, /* shouldSync */ true);
     this.#snapshotBytes = fileBytes;
     const snapshotReachesLog = metadata.index >= this.firstIndex() - 1;
     await this.#segments.removeLeftovers(snapshotReachesLog);

@@ -4,6 +4,7 @@ import type { NodeId } from '../core/message.js';
 import { RaftError, unknownFormatError } from '../errors.js';
 import { readSmallFile, replaceFile } from './durable-file.js';
 import type { FileSystem } from './file-system.js';
+import { isSnapshotName } from './snapshot-directory.js';
 
 /** The owner of a log directory. */
 export interface Identity {
@@ -29,7 +30,7 @@ export async function claimDirectory(
   const actual = await readIdentity(fileSystem, directory);
   if (actual === undefined) {
     const names = await fileSystem.list(directory);
-    if (names.some((file) => file.endsWith('.wal') || file.endsWith('.snap')))
+    if (names.some((file) => file.endsWith('.wal') || isSnapshotName(file)))
       throw new RaftError(
         'foreign',
         `${directory} contains a log, but ${fileName} is missing; restore that file, or use another directory`,

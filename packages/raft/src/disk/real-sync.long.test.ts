@@ -32,7 +32,7 @@ for (const fsync of ['always', 'everysec'])
           [],
         );
       } else if (call.endsWith('sync')) unsynced.delete(path);
-      else if (call.startsWith('rename') && /\.(wal|snap)"/.test(line)) {
+      else if (call.startsWith('rename') && /\.(wal|state)"/.test(line)) {
         seen.renames++;
         assert.ok(!unsynced.has(/"(.*?)"/.exec(line)![1]!), `renamed before its sync: ${line}`);
         unsynced.add(directory);

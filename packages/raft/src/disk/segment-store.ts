@@ -13,6 +13,7 @@ import {
   scanFrames,
   segmentHeaderBytes,
 } from './segment.js';
+import { isSnapshotName } from './snapshot-directory.js';
 
 /** A log file on disk. */
 export interface Segment {
@@ -134,8 +135,7 @@ export class SegmentStore {
     this.#newestMarker.recover(names);
     if ((sequences.at(-1) ?? 0) < this.#newestMarker.sequence)
       throw this.#missingSegmentError(this.#newestMarker.sequence);
-    if (sequences.length === 0 && names.some((name) => name.endsWith('.snap')))
-      throw this.#missingSegmentError(undefined);
+    if (sequences.length === 0 && names.some(isSnapshotName)) throw this.#missingSegmentError(undefined);
     // Find the start of the last consecutive run of numbers. Without a gap, that is the first segment.
     const afterGap = sequences.findLastIndex((sequence, at) => sequences[at - 1] !== sequence - 1);
     this.#leftovers = sequences.splice(0, afterGap);

@@ -54,6 +54,7 @@ export class SimulatedDisk {
       open: (path, mode) => ifAlive(() => this.open(path, mode)),
       rename: (from, to) => ifAlive(() => this.rename(from, to)),
       remove: (path) => ifAlive(() => this.remove(path)),
+      link: (name, path) => ifAlive(() => this.link(name, path)),
       syncDirectory: (path) => ifAlive(() => this.syncDirectory(path)),
       lock: (path) => ifAlive(() => this.lock(path)),
     };
@@ -76,15 +77,13 @@ export class SimulatedDisk {
   }
 
   open(path: string, mode: 'create' | 'read' | 'write'): DiskFile {
-    const [directory, name] = this.#split(path);
-    let inode = directory.names.get(name);
-    if (mode === 'create') {
-      if (inode !== undefined) throw systemError('EEXIST', path);
-      inode = { bytes: new Uint8Array(0), durable: new Uint8Array(0), dirty: new Set() };
-      this.#setName(directory, name, inode);
-    }
-    if (inode === undefined) throw systemError('ENOENT', path);
-    return new SimulatedFile(this, inode, path);
+    if (mode === 'create') this.#create(path, undefined);
+    return new SimulatedFile(this, this.#inode(path), path);
+  }
+
+  /** Creates `path` as a symbolic link to `name` in the same directory. */
+  link(name: string, path: string): void {
+    this.#create(path, name);
   }
 
   rename(from: string, to: string): void {
@@ -265,9 +264,16 @@ export class SimulatedDisk {
     directory.changes.push(change);
   }
 
+  #create(path: string, target: string | undefined): void {
+    const [directory, name] = this.#split(path);
+    if (directory.names.has(name)) throw systemError('EEXIST', path);
+    this.#setName(directory, name, { bytes: new Uint8Array(0), durable: new Uint8Array(0), dirty: new Set(), target });
+  }
+
+  /** Follows a symbolic link. */
   #inode(path: string): Inode {
     const [directory, name] = this.#split(path);
-    const inode = directory.names.get(name);
+    const inode = directory.names.get(directory.names.get(name)?.target ?? name);
     if (inode === undefined) throw systemError('ENOENT', path);
     return inode;
   }
@@ -303,6 +309,8 @@ interface Inode {
   durable: Uint8Array;
   /** Sectors that were written since the last sync. */
   dirty: Set<number>;
+  /** If this is a symbolic link, the name that it points to. */
+  readonly target: string | undefined;
 }
 
 class SimulatedFile implements DiskFile {
