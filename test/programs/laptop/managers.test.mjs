@@ -18,7 +18,7 @@ for (const [name, manager] of Object.entries(managers))
     const port = await freePort();
     const client = (...args) => run('client', '--addr', `127.0.0.1:${port}`, '--timeout', '60s', ...args).succeeds();
     // The HCL parser is the package's only dependency.
-    writeFileSync(join(cwd, 'dcache.hcl'), `rpc-port = ${port}\n`);
+    writeFileSync(join(cwd, 'dcache.hcl'), `rpc-port = ${port}\nserf-addr = "127.0.0.1:${await freePort()}"\n`);
     const start = async () => {
       const flags = ['--standalone', '--http', '--grpc', '--in-memory=false', '--data-dir', 'data'];
       const server = run('server', '--conf', 'dcache.hcl', ...flags);

@@ -103,6 +103,7 @@ describe('Windows', () => {
     const cwd = emptyFolder('server');
     const port = await freePort();
     const flags = ['--standalone', '--http', '--grpc', '--in-memory=false', '--data-dir', 'data', '--rpc-port', port];
+    flags.push('--serf-addr', `127.0.0.1:${await freePort()}`);
     const start = async () => {
       const server = run(t, [`Z:${bin('dcache/lib/dcache-bin.js')}`, ...flags], cwd);
       await server.until('it is ready', () => ask(port, '/-/ready'));

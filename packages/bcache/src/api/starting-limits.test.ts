@@ -153,7 +153,7 @@ test('received entries count against the size limit of their namespace, and an o
   assert.ok(keys > 200 && bytes <= 50_000, `${keys} keys with ${bytes} bytes`);
 });
 
-test('a namespace that gets its own limits frees its room in those of the cache', async () => {
+test('a namespace that gets its own limits no longer counts toward the limits of the cache', async () => {
   const { cache } = await local({ maxKeys: 20, maxBytes: 30_000 });
   for (let i = 0; i < 20; i++) cache.namespace('reports').set(`r${i}`, 'x'.repeat(1_000));
   cache.namespace('reports', { maxKeys: 100 });

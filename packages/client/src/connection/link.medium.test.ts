@@ -212,7 +212,7 @@ test('a write that stayed when the other calls moved does not end the avoidance'
   assert.equal(link.isDown, true);
 });
 
-test('the reply time is that of the last call that needed a leader', async (t) => {
+test('the reply time comes from the last call that needed a leader', async (t) => {
   let nowMs = Math.ceil(realClock.monotonicMs());
   t.mock.method(realClock, 'monotonicMs', () => nowMs);
   const link = new Link((await start('n0')).address, { tls: undefined, token: undefined });

@@ -26,7 +26,7 @@ async function askForMaster(leader: string) {
   return { status, seen, confirm, timeOut: () => node.clock.pass(1_000 * timeoutScale) };
 }
 
-test('a node names another master at once, but itself only after a quorum has confirmed that', async () => {
+test('a node names another master immediately, but itself only after a quorum has confirmed that', async () => {
   assert.equal(await (await askForMaster('b')).seen(), '*2 b 1');
   const { seen, confirm } = await askForMaster('a');
   assert.equal(await seen(), '');

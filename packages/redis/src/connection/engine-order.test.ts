@@ -96,7 +96,7 @@ test('a read whose reply does not fit is repeated before any later write', async
   assert.deepEqual(sent.slice(2), ['INCR a', 'INCR b']);
 });
 
-test('neither a write nor a read that a write has followed is repeated for lack of memory', async () => {
+test('when memory runs out, neither a write nor a read followed by a write is repeated', async () => {
   const { sent, connect, reply, freeMemory } = setUp({ isCluster: true });
   await connect().send('GET a', 'GETDEL a');
   for (const line of ['GET a', 'GETDEL a']) await reply(line, largeReply);

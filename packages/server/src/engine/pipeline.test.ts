@@ -95,7 +95,7 @@ test('reads alone need no transaction, and a transaction has at most 64 of them'
   assert.deepEqual(sent, [`MULTI a${',r'.repeat(64)}`, `r${',r'.repeat(69)}`]);
 });
 
-test('a group sends the source of a script once, and again if another server lacks it', async (t) => {
+test('a group sends the source of a script once, and again if another server does not have it', async (t) => {
   const engine = new FakeEngine(t);
   const [server] = engine.servers;
   const pipeline = new EnginePipeline(await engine.connect([server]));

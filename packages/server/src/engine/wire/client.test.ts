@@ -51,7 +51,7 @@ test('a blocking write is not confirmed on a new connection', async (t) => {
   assert.ok(!names().includes('WAIT'));
 });
 
-test('a read keeps its position among writes, and does not fail for lack of replicas', async (t) => {
+test('a read keeps its position among writes, and does not fail when replicas are missing', async (t) => {
   const { link, server, names } = await setUp(t);
   server.intercept = (line) => (line.startsWith('WAIT') ? 0 : undefined);
   const pipeline = new EnginePipeline(link);
