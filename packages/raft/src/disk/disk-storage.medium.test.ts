@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { closeSync, constants, openSync } from 'node:fs';
-import { mkdir, open as openFile, readdir, readFile, rename, stat } from 'node:fs/promises';
+import { chown, lstat, mkdir, open as openFile, readdir, readFile, rename, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
@@ -92,6 +92,18 @@ test('no regular file ends in .snap, and the link with that name survives a move
     [['snapshot-0000000000000050-1.snap', true]],
   );
   assert.match(await readFile(join(moved, files[0]!.name), 'latin1'), /the state/);
+});
+
+test("root assigns a snapshot and its link to the directory's owner (real files)", {
+  skip: process.geteuid?.() !== 0 && 'it needs root',
+}, async () => {
+  const directory = join(folder, 'owned');
+  await mkdir(directory);
+  await chown(directory, 4321, 4321);
+  const storage = await DiskStorage.open({ directory, segmentBytes: 65_536 });
+  await writeState(storage, metadataOf(50, 1), 'the state');
+  await storage.close();
+  for (const name of await readdir(directory)) assert.equal((await lstat(join(directory, name))).uid, 4321, name);
 });
 
 test("a sync does not wait for Node's thread pool (pitfall 37)", { skip: onlyOnLinux }, async () => {

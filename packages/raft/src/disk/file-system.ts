@@ -136,6 +136,7 @@ export const nodeFileSystem: FileSystem = {
     await checkLock(path);
     // On Windows, symbolic links need a privilege, but hard links do not.
     await symlink(name, path, 'file').catch(() => link(`${dirname(path)}/${name}`, path));
+    await inheritOwnership(path);
   },
   async syncDirectory(path) {
     try {
