@@ -61,6 +61,15 @@ test('a finished snapshot has a durable link with the name that 0.11.0 reads', a
   }
 });
 
+test('the link survives a power failure right after a start', async () => {
+  for (let seed = 1; seed <= 10; seed++) {
+    const disk = await diskWithSnapshot(5, seed);
+    await open(disk);
+    disk.crash();
+    assertOnly(disk, 5);
+  }
+});
+
 test('deleting every .snap file loses no data, before or after a start', async () => {
   const disk = await diskWithSnapshot(5);
   disk.remove(pathOf(5, 'snap'));

@@ -49,8 +49,7 @@ export class SnapshotDirectory {
   /** Gives a complete, synced file its final name, durably. */
   async add(temporaryPath: string, metadata: SnapshotMetadata): Promise<void> {
     await this.#fileSystem.rename(temporaryPath, this.pathOf(metadata));
-    await this.#link(snapshotName(metadata));
-    await this.#fileSystem.syncDirectory(this.#directory);
+    await this.#linkAndSync(snapshotName(metadata));
   }
 
   async remove(metadata: SnapshotMetadata): Promise<void> {
@@ -68,7 +67,7 @@ export class SnapshotDirectory {
     const name = currentNameOf(newest);
     if (name !== newest) await this.#fileSystem.rename(this.#path(newest), this.#path(name));
     // Always create a new link. Copying the directory can turn a link into a file, or make it point to the original.
-    await this.#link(name);
+    await this.#linkAndSync(name);
     return this.#path(name);
   }
 
@@ -82,6 +81,11 @@ export class SnapshotDirectory {
       return name;
     }
     return undefined;
+  }
+
+  async #linkAndSync(name: string): Promise<void> {
+    await this.#link(name);
+    await this.#fileSystem.syncDirectory(this.#directory);
   }
 
   /** Creates the link for 0.11.0. This version does not read it, so a failure only causes a warning. */
