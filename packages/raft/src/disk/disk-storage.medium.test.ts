@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { closeSync, constants, openSync } from 'node:fs';
-import { chown, lstat, mkdir, open as openFile, readdir, readFile, rename, stat } from 'node:fs/promises';
+import fsPromises, { chown, lstat, mkdir, open as openFile, readdir, readFile, rename, stat } from 'node:fs/promises';
+import { syncBuiltinESMExports } from 'node:module';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
@@ -92,6 +93,21 @@ test('no regular file ends in .snap, and the link with that name survives a move
     [['snapshot-0000000000000050-1.snap', true]],
   );
   assert.match(await readFile(join(moved, files[0]!.name), 'latin1'), /the state/);
+});
+
+test('without symbolic links, the .snap file is a hard link (real files)', { skip: onlyOnLinux }, async (t) => {
+  const symlink = t.mock.method(fsPromises, 'symlink', () => Promise.reject(new Error('EPERM')));
+  syncBuiltinESMExports();
+  t.after(() => {
+    symlink.mock.restore();
+    syncBuiltinESMExports();
+  });
+  const directory = join(folder, 'hard-link');
+  const storage = await DiskStorage.open({ directory, segmentBytes: 65_536 });
+  await writeState(storage, metadataOf(50, 1), 'the state');
+  await storage.close();
+  const stem = join(directory, 'snapshot-0000000000000050-1');
+  assert.equal((await lstat(`${stem}.snap`)).ino, (await lstat(`${stem}.state`)).ino);
 });
 
 test("root assigns a snapshot and its link to the directory's owner (real files)", {

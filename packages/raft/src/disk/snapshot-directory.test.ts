@@ -114,6 +114,14 @@ test('if a copy of the directory turned the link into a file, that file never re
   assertOnly(disk, 5);
 });
 
+test('copies of a snapshot with other names are neither used nor removed', async () => {
+  const disk = await diskWithSnapshot(5);
+  const copies = [`${stem(3)}.snap.bak`, `${stem(9)}.state.gz`, `old-${stem(3)}.state`];
+  for (const name of copies) await replaceFile(disk.mount(), directory, name, Buffer.from('a copy'));
+  assert.equal(await stateAfterRestart(disk), 'state 5');
+  for (const name of copies) assert.ok(disk.list(directory).includes(name), name);
+});
+
 test('a link without its target does not displace an older snapshot', async () => {
   const disk = await diskWithSnapshot(5);
   disk.link(`${stem(9)}.state`, pathOf(9, 'snap'));
