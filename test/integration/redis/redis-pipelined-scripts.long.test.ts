@@ -74,14 +74,14 @@ describe('pipelined scripts', ofCluster, () => {
     'does not compile': [(key) => script('return return', key), /^-ERR Error compiling/, ['a', 'b']],
     'never ends': [(key) => pushAnd(key, 'while true do end'), /nothing was done/, ['a', 'b']],
     'reads too much': [
-      (key) => pushAnd(key, "for i = 1, 200 do redis.call('GET', 'big') end"),
-      /reads or creates more than|nothing was done/,
+      (key) => pushAnd(key, `redis.call('MGET'${", 'big'".repeat(200)})`),
+      /reads or creates more than/,
       ['a', 'b'],
     ],
   };
   for (const [what, [failing, error, left]] of Object.entries(failures))
     test(`are applied once if one between them ${what}`, async () => {
-      await wire.send('SET', 'big', 'x'.repeat(1_000_000));
+      assert.equal(await wire.send('SET', 'big', 'x'.repeat(1_000_000)), '+OK\r\n');
       const replies = await wire.pipeline([push(what, 'a'), failing(what), push(what, 'b')]);
       assert.match(replies[1]!, error);
       assert.deepEqual([replies[0], replies[2]], [':1\r\n', `:${left.length}\r\n`]);
