@@ -9,12 +9,14 @@ import type { TransactionGuard } from './transaction-guard.js';
  * applications notice only a delay. Nothing here may retain the old node, because the new one needs its memory.
  */
 
-/** The unprocessed input and transaction guard that move with a connection. */
+/** The unprocessed input and the transaction state that move with a connection. */
 export interface PendingInput {
   readonly reader: RespRequestReader;
   /** A command that was parsed, but has not started. */
   readonly next: Arguments | undefined;
   readonly guard: TransactionGuard;
+  /** See `ReplyQueue.withheldCount`. */
+  readonly withheldCount: number;
 }
 
 /** A condition that always fails. The next node's history may differ, so every watched key counts as changed. */

@@ -124,6 +124,35 @@ test('a connection moves to the next node with its state and its waiting command
   assert.equal(await acrossNodes(['PING'], ['MULTI', 'INCR a', 'EXEC']), '+OK +QUEUED *1 :1');
 });
 
+test('a transaction gets no partial reply during a move, unless ioredis would repeat it without its WATCH', async () => {
+  for (const [first, expected] of [
+    ['PING', '+PONG'],
+    ['WATCH a', '+OK +OK'],
+  ] as const) {
+    const node = embeddedNode();
+    const { connection, send, replies } = node.connect();
+    await send(first);
+    await node.commitAll();
+    node.server.isolation.setAvailability(failingOver);
+    await send('MULTI', 'INCR a', 'EXEC');
+    await new Promise<void>((resolve) => connection.move(resolve));
+    assert.equal(replies(), expected);
+  }
+});
+
+test('a transaction that has moved is repeated if it fails on the next node without effect', async () => {
+  const [old, next] = [embeddedNode(), embeddedNode()];
+  const { socket, connection, send, replies } = old.connect();
+  old.server.isolation.setAvailability(failingOver);
+  await send('MULTI', 'INCR a', 'EXEC');
+  await new Promise<void>((resolve) => connection.move(resolve));
+  new RespConnection(socket as Socket, 1, next.server);
+  await turn(5);
+  await next.fail(new DcacheError('no-leader', 'the leader is gone'));
+  await turn(10);
+  assert.deepEqual([replies(), socket.writableEnded], ['', true]);
+});
+
 test('on the next node, a watched key counts as changed', async () => {
   assert.equal(await acrossNodes(['WATCH a'], ['MULTI', 'INCR a', 'EXEC', 'GET a']), '+OK +QUEUED *-1 $-1');
 });

@@ -29,6 +29,7 @@ interface Host {
   readonly process: VirtualProcess;
   /** After a handover, the old cluster answers reads until it notices its successor (docs/failover.md). */
   readonly mayBeStale: () => boolean;
+  readonly isStopping: () => boolean;
 }
 
 const channel = 'news';
@@ -46,18 +47,21 @@ export class Application {
   readonly #process: VirtualProcess;
   readonly #name: string;
   readonly #mayBeStale: () => boolean;
+  readonly #isStopping: () => boolean;
   readonly #clients: RedisClient[] = [];
   readonly #pending = new Set<{ readonly sentMs: number; readonly commands: readonly Words[] }>();
+  readonly #watchedBatches = new WeakSet<readonly Words[]>();
   readonly #pauses = new Set<() => void>();
   #messages = 0;
   #longestWaitMs = 0;
   #waitsSinceMs = 0;
 
-  constructor(world: ApplicationWorld, { id, node, process, mayBeStale }: Host) {
+  constructor(world: ApplicationWorld, { id, node, process, mayBeStale, isStopping }: Host) {
     this.#world = world;
     this.#process = process;
     this.#name = `${id}.${world.newId()}`;
     this.#mayBeStale = mayBeStale;
+    this.#isStopping = isStopping;
     const { database } = world;
     const connect = (library: Library, protocol = world.protocol): RedisClient =>
       new RedisClient(world.scheduler, { node, process }, library, { database, protocol });
@@ -175,6 +179,7 @@ export class Application {
     if (read === undefined || (client.library === 'node-redis' && client.disconnects !== disconnects))
       return void (await this.#call(client, [['UNWATCH']]));
     const commands = [['MULTI'], ['INCR', key], ['EXEC']];
+    this.#watchedBatches.add(commands);
     const resultOf = (reply: ServerReply) => (Array.isArray(reply) ? { sum: Number(reply) } : undefined);
     const reply = await this.#record(period, client, commands, { f: 'add', key, amount: 1 }, resultOf);
     if (Array.isArray(reply) && Number(reply) !== Number(textOf(read, '0')) + 1)
@@ -239,7 +244,9 @@ export class Application {
     const what = `${commands.map(([name]) => name)} of ${this.#name} by ${client.library}: ${error}`;
     world.note(what);
     this.errors.push(what);
-    if (outcome === 'partly answered') world.fail('partial-reply', what);
+    // If the instance stops, a transaction with a WATCH may be aborted (docs/design/failover.md#what-clients-see).
+    const mayBeAborted = this.#isStopping() && this.#watchedBatches.has(commands);
+    if (outcome === 'partly answered' && !mayBeAborted) world.fail('partial-reply', what);
     return typeof outcome === 'string' || error.startsWith('UNKNOWN') ? new UnknownOutcome(what) : new Error(what);
   }
 }

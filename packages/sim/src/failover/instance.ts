@@ -189,6 +189,7 @@ export class Instance implements BucketUser {
       node: this.server!,
       process: this.process!,
       mayBeStale: () => this.#world.mayBeStale(this),
+      isStopping: () => this.isStopping,
     };
     if (!this.settings) this.application ??= new Application(this.#world, host);
     if (node.localNode.hasBootstrapped) this.#world.founded(this);
