@@ -25,14 +25,18 @@ export class UploadRate {
     return requestBytes >= minMeasuredBytes;
   }
 
-  /** Returns the longest time that the first of these calls should need to reach the server. */
-  estimateMs(calls: Iterable<{ readonly requestBytes: number }>): number {
-    let bytes: number | undefined;
-    for (const { requestBytes } of calls) {
+  /**
+   * Returns the longest time that the first of these calls should need to reach the server. A call that has moved gets
+   * the minimum rate, because the cause may be a slower link, which all connections share.
+   */
+  estimateMs(calls: Iterable<{ readonly requestBytes: number; readonly hasMoved?: boolean }>): number {
+    let totalMs: number | undefined;
+    for (const { requestBytes, hasMoved } of calls) {
+      const uploadMs = requestBytes / (hasMoved ? minBytesPerMs : this.#bytesPerMs);
       // Requests are sent in order, except that those above the initial flow control window take turns.
-      if (bytes === undefined) bytes = requestBytes;
-      else if (requestBytes > defaultWindow) bytes += requestBytes;
+      if (totalMs === undefined) totalMs = uploadMs;
+      else if (requestBytes > defaultWindow) totalMs += uploadMs;
     }
-    return (bytes ?? 0) / this.#bytesPerMs;
+    return totalMs ?? 0;
   }
 }
