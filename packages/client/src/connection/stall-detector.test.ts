@@ -110,6 +110,25 @@ test('a server whose last reply was slow gets twice that time for its probe, but
   }
 });
 
+test('a reply that was slow because all servers were slow gives no extra time, unless they are slow again', async () => {
+  for (const [secondWaitMs, extraMs] of [
+    [0, 0],
+    [500, 1_000],
+  ] as const) {
+    const { suspect, others, pass } = start();
+    await pass(100 + 500);
+    others[0]!.probes[0]!('ok');
+    suspect.state = { ...suspect.state, replyMs: 500, progress: 1 };
+    await pass(50 + 200 + secondWaitMs);
+    others[0]!.probes[1]!('ok');
+    await turn();
+    await pass(200 + extraMs);
+    assert.equal(suspect.moves, 0);
+    await pass(50);
+    assert.equal(suspect.moves, 1);
+  }
+});
+
 test('a large response counts as progress, but replies that need no leader do not', async () => {
   for (const [replies, moves] of [
     [0, 0],

@@ -41,6 +41,8 @@ const minReceivedBytesPerCheck = 1_000;
 
 /** The probes of a silent server and of others. */
 interface Comparison {
+  /** The checks until another server replied. */
+  checksWaited: number;
   /** The checks since another server replied, or undefined until then. */
   checksBehind: number | undefined;
 }
@@ -52,6 +54,8 @@ interface State {
   /** The number of replies when `patience` last changed. */
   repliesAtChange: number;
   comparison: Comparison | undefined;
+  /** `checksWaited` of the previous comparison. */
+  lastChecksWaited: number;
 }
 
 /**
@@ -105,7 +109,14 @@ export class StallDetector<Server extends WatchedServer> {
     let state = this.#states.get(server);
     if (!state) {
       const previous = server.activity();
-      state = { previous, silentChecks: 0, patience: minPatience, repliesAtChange: 0, comparison: undefined };
+      state = {
+        previous,
+        silentChecks: 0,
+        patience: minPatience,
+        repliesAtChange: 0,
+        comparison: undefined,
+        lastChecksWaited: 0,
+      };
       this.#states.set(server, state);
     }
     return state;
@@ -124,11 +135,14 @@ export class StallDetector<Server extends WatchedServer> {
     } else if (!comparison) {
       if (++state.silentChecks >= state.patience + Math.floor(activity.uploadMs / checkIntervalMs))
         this.#compare(server, state);
-    } else if (comparison.checksBehind !== undefined) {
-      const queueChecks = Math.floor(Math.min(2 * activity.replyMs, maxQueueMs) / checkIntervalMs);
+    } else if (comparison.checksBehind === undefined) comparison.checksWaited++;
+    else {
+      // If the other servers were also slow last time, as in an election, that part of the last reply was not a queue.
+      const sharedMs = Math.max(0, state.lastChecksWaited - comparison.checksWaited) * checkIntervalMs;
+      const queueMs = Math.min(2 * Math.max(0, activity.replyMs - sharedMs), maxQueueMs);
+      const queueChecks = Math.floor(queueMs / checkIntervalMs);
       if (++comparison.checksBehind <= Math.min(state.patience, maxGraceChecks) + queueChecks) return;
-      state.comparison = undefined;
-      state.silentChecks = 0;
+      this.#endComparison(state);
       server.moveCalls();
       this.#onMove();
     }
@@ -138,7 +152,7 @@ export class StallDetector<Server extends WatchedServer> {
     const others = this.#alternativesTo(server);
     state.silentChecks = 0;
     if (others.length === 0) return;
-    const comparison: Comparison = { checksBehind: undefined };
+    const comparison: Comparison = { checksWaited: 0, checksBehind: undefined };
     state.comparison = comparison;
     void server.probe().then((result) => {
       if (result !== 'failed' && state.comparison === comparison) this.#acquit(state);
@@ -154,9 +168,14 @@ export class StallDetector<Server extends WatchedServer> {
 
   /** Ends a comparison that has found no fault, and waits longer before the next one. */
   #acquit(state: State): void {
+    this.#endComparison(state);
+    this.#setPatience(state, 2 * state.patience);
+  }
+
+  #endComparison(state: State): void {
+    state.lastChecksWaited = state.comparison!.checksWaited;
     state.comparison = undefined;
     state.silentChecks = 0;
-    this.#setPatience(state, 2 * state.patience);
   }
 
   #setPatience(state: State, checks: number): void {

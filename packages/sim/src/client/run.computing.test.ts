@@ -11,6 +11,12 @@ for (const episode of Object.keys(clientEpisodes))
     }
   });
 
+for (const [what, episode, seed] of [
+  ['a large write moves only once on a link that has become slow', 'a link that becomes slow', 147],
+  ['a reply that waited for an election does not keep reads on a hung disk', 'a bad node', 230],
+] as const)
+  test(what, async () => assert.equal((await simulateClient({ seed, episode })).violation?.message, undefined));
+
 test('the same seed gives the same run of the client', async () => {
   const run = () => simulateClient({ seed: 1, episode: 'a bad node' });
   assert.deepEqual(await run(), await run());
