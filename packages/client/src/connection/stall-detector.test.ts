@@ -129,6 +129,21 @@ test('a reply that was slow because all servers were slow gives no extra time, u
   }
 });
 
+test('an election does not reduce the extra time of an overload that follows a fast reply', async () => {
+  const { suspect, others, pass } = start();
+  await pass(100 + 500);
+  others[0]!.probes[0]!('ok');
+  others[0]!.result = 'ok';
+  for (const replyMs of [500, 1, 400]) {
+    suspect.state = { ...suspect.state, replyMs };
+    await pass(50, () => suspect.add('progress'));
+  }
+  await pass(200 + 200 + 800);
+  assert.equal(suspect.moves, 0);
+  await pass(50);
+  assert.equal(suspect.moves, 1);
+});
+
 test('a large response counts as progress, but replies that need no leader do not', async () => {
   for (const [replies, moves] of [
     [0, 0],

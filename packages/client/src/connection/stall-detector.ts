@@ -54,7 +54,7 @@ interface State {
   /** The number of replies when `patience` last changed. */
   repliesAtChange: number;
   comparison: Comparison | undefined;
-  /** `checksWaited` of the previous comparison. */
+  /** `checksWaited` of the previous comparison, limited to the fastest reply seen since then. */
   lastChecksWaited: number;
 }
 
@@ -132,6 +132,8 @@ export class StallDetector<Server extends WatchedServer> {
       else if (activity.replies - state.repliesAtChange >= repliesToRelax)
         this.#setPatience(state, state.patience >> 1);
       state.silentChecks = 0;
+      // A faster reply shows that the shared delay is over, so it must not be subtracted from a later queue.
+      state.lastChecksWaited = Math.min(state.lastChecksWaited, Math.floor(activity.replyMs / checkIntervalMs));
     } else if (!comparison) {
       if (++state.silentChecks >= state.patience + Math.floor(activity.uploadMs / checkIntervalMs))
         this.#compare(server, state);
