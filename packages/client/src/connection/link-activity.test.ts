@@ -5,9 +5,11 @@ import { realClock } from '@dcache/base';
 import { CallError, type CallLimits, type ClientSession, Status } from '@dcache/grpc/client';
 import { cacheService, cacheServiceV1, errorMetadata, grpcEmpty, v1GetRequest } from '@dcache/protocol';
 import { turn } from '@dcache/testing';
+import { resolveOptions } from '../options/options.js';
+import { Caller } from './caller.js';
 import { Channel } from './channel.js';
 import { type AttemptOptions, Link } from './link.js';
-import type { StallDetector } from './stall-detector.js';
+import { StallDetector } from './stall-detector.js';
 
 interface PendingCall extends CallLimits {
   /** Ends the call with an empty response, or with the server's error of this code. */
@@ -134,4 +136,25 @@ test('an avoided server gets one probe at a time, with a growing pause, until it
     assert.equal(link.isDown, false);
   }
   assert.equal(state.recoveries, 2);
+});
+
+test('a retry counts as moved after its server has stalled, but not after an ordinary error', async (t) => {
+  const { newest } = setUp(t);
+  const addresses = ['a:1', 'b:1', 'c:1', 'd:1'];
+  const caller = new Caller(resolveOptions({ address: addresses, discover: false }));
+  t.after(() => caller.close());
+  t.mock.method(caller, 'refresh', async () => {});
+  t.mock.method(StallDetector.prototype, 'watch', () => {});
+  const attempts = t.mock.method(Link.prototype, 'call');
+  const request = v1GetRequest(new Uint8Array(1), undefined);
+  const result = caller.call(cacheServiceV1.get, request, 'any', 'stamped', caller.limit({}, /* needsLeader */ true));
+  await newest().reply('no-leader');
+  assert.equal(newest().hasMoved, false);
+  (attempts.mock.calls[1]!.this as Link).moveCalls();
+  await turn(1);
+  assert.equal(newest().hasMoved, true);
+  await newest().reply('no-leader');
+  assert.equal(newest().hasMoved, true);
+  await newest().reply();
+  await result;
 });

@@ -153,6 +153,24 @@ test('a transaction that has moved is repeated if it fails on the next node with
   assert.deepEqual([replies(), socket.writableEnded], ['', true]);
 });
 
+test('withheld replies are sent once, even after two moves and before the client has sent EXEC', async () => {
+  const [first, second, third] = [embeddedNode(), embeddedNode(), embeddedNode()];
+  const { socket, connection, send, replies } = first.connect();
+  for (const { server } of [first, second]) server.isolation.setAvailability(failingOver);
+  await send('MULTI', 'ECHO hello', 'INCR a');
+  await new Promise<void>((resolve) => connection.move(resolve));
+  const moved = new RespConnection(socket as Socket, 1, second.server);
+  await turn(5);
+  await new Promise<void>((resolve) => moved.move(resolve));
+  assert.equal(replies(), '');
+  new RespConnection(socket as Socket, 1, third.server);
+  await turn(5);
+  assert.equal(replies(), '+OK +QUEUED +QUEUED');
+  await send('EXEC');
+  await third.commitAll();
+  assert.equal(replies(), '+OK +QUEUED +QUEUED *2 hello :1');
+});
+
 test('on the next node, a watched key counts as changed', async () => {
   assert.equal(await acrossNodes(['WATCH a'], ['MULTI', 'INCR a', 'EXEC', 'GET a']), '+OK +QUEUED *-1 $-1');
 });
