@@ -29,7 +29,7 @@ interface Host {
   readonly process: VirtualProcess;
   /** After a handover, the old cluster answers reads until it notices its successor (docs/failover.md). */
   readonly mayBeStale: () => boolean;
-  readonly isStopping: () => boolean;
+  readonly stopsInOutage: () => boolean;
 }
 
 const channel = 'news';
@@ -47,7 +47,7 @@ export class Application {
   readonly #process: VirtualProcess;
   readonly #name: string;
   readonly #mayBeStale: () => boolean;
-  readonly #isStopping: () => boolean;
+  readonly #stopsInOutage: () => boolean;
   readonly #clients: RedisClient[] = [];
   readonly #pending = new Set<{ readonly sentMs: number; readonly commands: readonly Words[] }>();
   readonly #watchedBatches = new WeakSet<readonly Words[]>();
@@ -56,12 +56,12 @@ export class Application {
   #longestWaitMs = 0;
   #waitsSinceMs = 0;
 
-  constructor(world: ApplicationWorld, { id, node, process, mayBeStale, isStopping }: Host) {
+  constructor(world: ApplicationWorld, { id, node, process, mayBeStale, stopsInOutage }: Host) {
     this.#world = world;
     this.#process = process;
     this.#name = `${id}.${world.newId()}`;
     this.#mayBeStale = mayBeStale;
-    this.#isStopping = isStopping;
+    this.#stopsInOutage = stopsInOutage;
     const { database } = world;
     const connect = (library: Library, protocol = world.protocol): RedisClient =>
       new RedisClient(world.scheduler, { node, process }, library, { database, protocol });
@@ -244,8 +244,8 @@ export class Application {
     const what = `${commands.map(([name]) => name)} of ${this.#name} by ${client.library}: ${error}`;
     world.note(what);
     this.errors.push(what);
-    // If the instance stops, a transaction with a WATCH may be aborted (docs/design/failover.md#what-clients-see).
-    const mayBeAborted = this.#isStopping() && this.#watchedBatches.has(commands);
+    // A stop during a failover may abort a transaction with a WATCH (docs/design/failover.md#what-clients-see).
+    const mayBeAborted = this.#stopsInOutage() && this.#watchedBatches.has(commands);
     if (outcome === 'partly answered' && !mayBeAborted) world.fail('partial-reply', what);
     return typeof outcome === 'string' || error.startsWith('UNKNOWN') ? new UnknownOutcome(what) : new Error(what);
   }

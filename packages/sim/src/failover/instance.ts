@@ -84,6 +84,8 @@ export class Instance implements BucketUser {
   /** Starts when the node is ready. */
   application: Application | undefined;
   isStopping = false;
+  /** Whether the node was not ready when its stop began, so that moved connections may have been waiting. */
+  #stopsInOutage = false;
   /** The last time at which it was down, or without a good storage. */
   troubledMs = 0;
   readonly #world: World;
@@ -138,7 +140,7 @@ export class Instance implements BucketUser {
     const { scheduler } = world;
     const process = new VirtualProcess(scheduler, scheduler.between(0.99, 1.01), this.#options.wallAheadMs ?? 0);
     this.process = process;
-    this.isStopping = false;
+    this.isStopping = this.#stopsInOutage = false;
     this.troubledMs = scheduler.nowMs;
     world.note(`${this.id} starts`);
     this.server = this.#newServer(process);
@@ -155,7 +157,10 @@ export class Instance implements BucketUser {
     this.isStopping = true;
     await new Promise<void>((resolve, reject) => {
       process.onEnd(resolve);
-      process.post(() => void server.supervisor.leave().then(resolve, reject));
+      process.post(() => {
+        this.#stopsInOutage = !server.isReady;
+        server.supervisor.leave().then(resolve, reject);
+      });
     });
     if (this.process === process) this.kill();
   }
@@ -189,7 +194,7 @@ export class Instance implements BucketUser {
       node: this.server!,
       process: this.process!,
       mayBeStale: () => this.#world.mayBeStale(this),
-      isStopping: () => this.isStopping,
+      stopsInOutage: () => this.#stopsInOutage,
     };
     if (!this.settings) this.application ??= new Application(this.#world, host);
     if (node.localNode.hasBootstrapped) this.#world.founded(this);
