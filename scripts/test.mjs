@@ -186,18 +186,20 @@ function grouped(tests) {
   });
 }
 
+/** Tests spend about half of their time waiting, and medium tests more. */
+function filesPerProcessor(tests) {
+  if (tests.every(({ kind }) => kind === 'medium')) return 3;
+  // In the full run, the long tests send their load without pauses.
+  return process.env.FULL_TESTS === '1' && tests.some(({ kind }) => kind === 'long') ? 1.5 : 2;
+}
+
 /** Runs the kinds of tests at the same time, and prints their reports one after the other. Resolves with the exit code. */
 async function runAll(tests) {
   const processors = Math.max(2, availableParallelism());
   const among = (...wantedKinds) => tests.filter(({ kind }) => wantedKinds.includes(kind));
   const others = among('fast', 'medium', 'long');
   const kinds = [
-    // Tests spend half of their time waiting. In the full run, the long tests send their load without pauses.
-    {
-      title: 'general tests',
-      tests: others,
-      atOnce: Math.floor((among('long').length > 0 && process.env.FULL_TESTS === '1' ? 1.5 : 2) * processors),
-    },
+    { title: 'general tests', tests: others, atOnce: Math.floor(filesPerProcessor(others) * processors) },
     { title: 'waiting tests', tests: among('waiting'), atOnce: processors >> 1 },
     { title: 'computing tests', tests: among('computing'), atOnce: processors, hasLowPriority: true },
   ].filter((kind) => kind.tests.length > 0);
