@@ -1,7 +1,6 @@
 // Scenarios of check.mjs that run only when they are named.
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
 
 /** Scales between one and five instances, and stops, kills, pauses and partitions them. The seed repeats the faults, but not their timing. */
@@ -20,11 +19,8 @@ async function chaos(platform, first, { seed, rounds, hosts }) {
     platform.log.push(`${new Date().toISOString()} fault: ${fault} at ${at} of ${running.length}\n`);
     if (fault === 'start') running.push(await platform.start());
     else if (fault === 'partition') await platform.partition(running[at], [3_000, 16_000][below(2)]);
-    else if (fault === 'pause') {
-      running[at].signal('SIGSTOP');
-      await sleep([3_000, 16_000][below(2)]);
-      running[at].signal('SIGCONT');
-    } else {
+    else if (fault === 'pause') await platform.pause(running[at], [3_000, 16_000][below(2)]);
+    else {
       const [instance] = running.splice(at, 1);
       if (fault === 'stop') await platform.route(...running);
       await instance[fault]();

@@ -12,6 +12,9 @@ import { freePort } from './free-port.mjs';
 const bin = process.env.PLATFORM_DCACHE ?? 'node_modules/dcache/lib/dcache-bin.js';
 const env = { ...process.env, DCACHE_SECRET: 'a-secret-of-thirty-two-characters' };
 
+/** The time that a cluster may need to remove a killed voter. Until then, one more fault can end its majority. */
+const voterRemovalMs = 10_000;
+
 async function until(what, holds) {
   for (const endMs = Date.now() + 90_000; !(await holds()); await sleep(100))
     if (Date.now() > endMs) throw new Error(`timed out waiting until ${what}`);
@@ -87,6 +90,8 @@ export class Platform {
   #visits = [];
   #acknowledged = [];
   #errors = [];
+  /** The pauses and partitions. */
+  #outages = [];
   #locks = [];
   #longestMs = 0;
   #traffic;
@@ -126,9 +131,19 @@ export class Platform {
     const { network } = this.#options;
     if (!network) throw new Error('a partition needs --hosts');
     const hosts = this.#instances.map((instance) => instance.host);
+    const startMs = Date.now();
     for (const other of hosts) await Promise.all([network.cut(host, other), network.cut(other, host)]);
     await sleep(ms);
     await network.heal(hosts);
+    this.#outages.push({ startMs, endMs: Date.now() });
+  }
+
+  async pause(instance, ms) {
+    const startMs = Date.now();
+    instance.signal('SIGSTOP');
+    await sleep(ms);
+    instance.signal('SIGCONT');
+    this.#outages.push({ paused: instance, startMs, endMs: Date.now() });
   }
 
   /** Resolves when a request succeeds that is sent after this many others. */
@@ -174,17 +189,27 @@ export class Platform {
   }
 
   /**
-   * Whether a request got `UNKNOWN` because a second instance in a row was killed while it ran, and the cluster was then restored
-   * from the backup. A node needs a moment to notice the kill. Later requests must wait, and then succeed.
+   * Whether a request got `UNKNOWN` because a second fault ended the majority while it ran, and the cluster was then restored from
+   * the backup. A node needs a moment to notice the fault, and cannot while it is paused. Later requests must wait, and then succeed.
    */
-  #isUnknownAfterRestore({ message, startMs, endMs }) {
-    const isDuring = (atMs) => startMs - 1_000 <= atMs && atMs <= endMs;
-    const kills = this.#instances.flatMap(({ killedAtMs }) => killedAtMs ?? []).sort((a, b) => a - b);
-    return (
-      message.startsWith('UNKNOWN') &&
-      kills.some((atMs, at) => at > 0 && atMs - kills[at - 1] < 10_000 && isDuring(atMs)) &&
-      this.log.some((line) => line.includes('failing over') && isDuring(Date.parse(line.split(' ')[0])))
-    );
+  #isUnknownAfterRestore({ message, target, startMs, endMs }) {
+    const kills = this.#instances.flatMap(({ killedAtMs: atMs }) => (atMs ? { startMs: atMs, endMs: atMs } : []));
+    const failovers = this.log
+      .filter((line) => line.includes('failing over'))
+      .map((line) => Date.parse(line.split(' ')[0]));
+    const explains = (fault) =>
+      startMs - 1_000 <= (fault.paused === target ? fault.endMs : fault.startMs) &&
+      kills.some(
+        (kill) => kill.endMs < fault.startMs && this.#undisturbedMs(kill.endMs, fault.startMs) < voterRemovalMs,
+      ) &&
+      failovers.some((atMs) => fault.startMs <= atMs && atMs <= endMs);
+    return message.startsWith('UNKNOWN') && [...kills, ...this.#outages].some(explains);
+  }
+
+  /** The part of this period without a pause or a partition. */
+  #undisturbedMs(fromMs, toMs) {
+    const within = this.#outages.filter(({ startMs, endMs }) => fromMs <= startMs && endMs <= toMs);
+    return within.reduce((leftMs, { startMs, endMs }) => leftMs - (endMs - startMs), toMs - fromMs);
   }
 
   #visit() {
@@ -198,7 +223,7 @@ export class Platform {
     };
     const fail = ({ message }) => {
       if (target.isKilled) return;
-      this.#errors.push({ message, startMs, endMs: Date.now() });
+      this.#errors.push({ message, target, startMs, endMs: Date.now() });
       this.#longestMs = Math.max(this.#longestMs, Date.now() - startMs);
     };
     const visit = target
