@@ -59,7 +59,7 @@ export const clientBugs = [
     story: 'a fault that all nodes share repeats the calls',
     episode: 'a shared fault',
     file: detector,
-    edits: [['{ checksBehind: undefined }', '{ checksBehind: 0 }']],
+    edits: [['checksBehind: undefined }', 'checksBehind: 0 }']],
   },
   {
     name: 'ignores-the-suspects-probe',
@@ -80,7 +80,7 @@ export const clientBugs = [
     story: 'a server with a long queue loses its calls, although it keeps replying',
     episode: 'a growing queue',
     file: detector,
-    edits: [['2 * activity.replyMs', '0']],
+    edits: [['activity.replyMs - sharedMs', '0']],
   },
   {
     name: 'probes-for-every-call',
