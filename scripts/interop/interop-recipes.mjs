@@ -250,6 +250,8 @@ async function vite() {
   await shows(one, '/', /^Welcome, visitor \d{4}$/);
   // The increment of the other server arrives as well.
   await shows(two, '/', /^Welcome, visitor [2-9]\d{3}$/);
+  // Vite's watcher ignores a change within 50 ms of the previous change to the same file.
+  await setTimeout(200);
   // Without the recipe, the error leads to it.
   edit('vite/cache.mjs', '??=', '=');
   await shows(one, '/', /see "Vite and other development servers" in docs\/recipes.md/);
