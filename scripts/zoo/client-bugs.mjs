@@ -125,11 +125,11 @@ export const clientBugs = [
     edits: [['requestBytes >= minMeasuredBytes', 'false']],
   },
   {
-    name: 'trusts-an-old-rate',
-    story: 'no large write succeeds after the link has become slow',
+    name: 'moves-through-all-servers',
+    story: 'after the link has become slow, the abandoned copies of a large write make it fail',
     episode: 'a link that becomes slow',
     file: uploadRate,
-    edits: [['const measured =', 'if (!isSuccess) return; const measured =']],
+    edits: [['hasMoved ? minBytesPerMs', 'false ? minBytesPerMs']],
   },
   {
     name: 'reuses-an-expired-session',

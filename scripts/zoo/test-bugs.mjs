@@ -14,6 +14,12 @@ const unitBugs = [
     edits: [['randomBytes(saltBytes)', 'Buffer.alloc(saltBytes)']],
   },
   {
+    name: 'trusts-an-old-rate',
+    story: 'after the link has become slow, every large write is sent twice',
+    file: 'grpc/dist/client/upload-rate.js',
+    edits: [['const measured =', 'if (!isSuccess) return; const measured =']],
+  },
+  {
     name: 'trusts-any-entry',
     story: "the client sends its secret to the address in another user's entry",
     file: 'base/dist/files/local-nodes.js',
