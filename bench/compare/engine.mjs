@@ -12,6 +12,8 @@ export async function startEngineNodes(bench, scenario, bin, host) {
     ...['--bind', '0.0.0.0', '--protected-mode', 'no', '--notify-keyspace-events', 'E$'],
     ...['--maxmemory', String(baseBytes + Math.round(memoryLimitOf(scenario) / (isSharded ? 3 : 1)))],
     ...['--maxmemory-policy', 'allkeys-lru'],
+    // Redis charges a latency histogram for each kind of command to its limit, which would distort caches this small.
+    ...['--latency-tracking', 'no'],
   ];
   const { rpc } = isSharded
     ? (await startShards(bench, () => [...flags, '--cluster-announce-ip', host]))[0]
