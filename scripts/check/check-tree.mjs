@@ -63,6 +63,7 @@ const arrows = {
 /** Entry points other than the index, and the packages that may import each of them. */
 const entries = {
   'dcache/simulation': ['sim'],
+  '@dcache/raft/testing': ['sim'],
   '@dcache/grpc/client': ['client'],
   '@dcache/client/simulation': ['sim'],
   '@dcache/protocol/commands': ['state', 'backup', 'redis', 'server', 'embedded'],
@@ -78,6 +79,7 @@ const entries = {
 /** Entry points that only the tests of these packages may import. */
 const testEntries = {
   '@dcache/grpc/client': ['server'],
+  '@dcache/raft/testing': ['server'],
   '@dcache/state/testing': ['redis', 'server'],
 };
 /**

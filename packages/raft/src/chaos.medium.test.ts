@@ -3,12 +3,12 @@ import { test } from 'node:test';
 import { fromUtf8, SeededRandom, utf8 } from '@dcache/base';
 import { until } from '@dcache/testing';
 import { retry } from '#test/cluster.js';
+import { MemoryNetwork } from '#test/memory-network.js';
+import { SimulatedDisk } from '#test/simulated-disk.js';
 import type { ConfChangeV2 } from './core/conf-change.js';
 import type { ConfState } from './core/message.js';
 import { DiskStorage } from './disk/disk-storage.js';
-import { SimulatedDisk } from './disk/simulated-disk.js';
 import { MemoryStorage } from './log/storage.js';
-import { MemoryNetwork } from './net/memory-network.js';
 import { RaftNode } from './node.js';
 import type { AppliedEntry, StateMachine, StateMachineSnapshot } from './state-machine.js';
 

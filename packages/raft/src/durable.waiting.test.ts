@@ -3,9 +3,9 @@ import { test } from 'node:test';
 import { SeededRandom, utf8 } from '@dcache/base';
 import { until } from '@dcache/testing';
 import { codeOf, quiet, retry, TestCluster } from '#test/cluster.js';
+import { SimulatedDisk } from '#test/simulated-disk.js';
 import { MessageType } from './core/message.js';
 import { DiskStorage } from './disk/disk-storage.js';
-import { SimulatedDisk } from './disk/simulated-disk.js';
 import type { RaftError } from './errors.js';
 
 function open(disk: SimulatedDisk, id: number): Promise<DiskStorage> {

@@ -4,9 +4,9 @@ import { isDeepStrictEqual } from 'node:util';
 import { SeededRandom, utf8 } from '@dcache/base';
 import { turn, until } from '@dcache/testing';
 import { codeOf, retry, TestCluster, type TextNode } from '#test/cluster.js';
+import { SimulatedDisk } from '#test/simulated-disk.js';
 import { MessageType } from './core/message.js';
 import { DiskStorage } from './disk/disk-storage.js';
-import { SimulatedDisk } from './disk/simulated-disk.js';
 import { RaftError } from './errors.js';
 import type { RaftStatus } from './status.js';
 

@@ -1,24 +1,6 @@
 /**
  * Raft consensus: a pure core, a log in memory or on disk, a protocol for connections, and a driver for all of them.
  *
- * ```ts
- * import { MemoryNetwork, MemoryStorage, RaftNode } from '@dcache/raft';
- *
- * let sum = 0;
- * const node = new RaftNode<number>({
- *   id: 1,
- *   storage: new MemoryStorage(),
- *   transport: new MemoryNetwork().transport(1),
- *   stateMachine: {
- *     apply: ({ data }) => (sum += data[0]!),
- *     applyMembership: () => {},
- *     snapshot: () => ({ chunks: () => [Uint8Array.of(sum)], close: () => {} }),
- *     restore: async (chunks) => { for await (const chunk of chunks) sum = chunk[0]!; },
- *   },
- *   bootstrap: {},
- * });
- * ```
- *
  * Reading order: `core/message.ts`, `core/raw-node.ts`, `log/storage.ts`, `wire/transport.ts`, `node.ts`.
  */
 
@@ -56,7 +38,6 @@ export type { Trace, TraceEvent } from './core/trace.js';
 export { DiskStorage, type DiskStorageOptions, defaultSegmentBytes, type FsyncPolicy } from './disk/disk-storage.js';
 export { readSmallFile, replaceFile } from './disk/durable-file.js';
 export { type DiskFile, type FileSystem, nodeFileSystem } from './disk/file-system.js';
-export { SimulatedDisk } from './disk/simulated-disk.js';
 export { RaftError, type RaftErrorCode, type RaftErrorDetails } from './errors.js';
 export type { HistogramSnapshot } from './histogram.js';
 export { type LogStorage, MemoryStorage, type SnapshotFile, type StoredSnapshot } from './log/storage.js';
@@ -64,7 +45,6 @@ export { largeEntryBytes } from './loop/busy.js';
 export type { HandoverReason } from './members/handover.js';
 export type { MembershipChange } from './members/membership.js';
 export { FrameKind } from './net/frame.js';
-export { MemoryNetwork, type MemoryNetworkOptions } from './net/memory-network.js';
 export {
   PeerConnection,
   type PeerConnectionHandler,

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TextMap } from '#test/cluster.js';
+import { MemoryNetwork } from '#test/memory-network.js';
 import { MemoryStorage } from './log/storage.js';
-import { MemoryNetwork } from './net/memory-network.js';
 import { type RaftNodeOptions, resolveOptions } from './options.js';
 
 const needed: RaftNodeOptions<string | undefined> = {

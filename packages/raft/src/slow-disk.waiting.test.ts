@@ -4,9 +4,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { SeededRandom, utf8 } from '@dcache/base';
 import { until } from '@dcache/testing';
 import { quiet, retry, TestCluster, type TextNode } from '#test/cluster.js';
+import { SimulatedDisk } from '#test/simulated-disk.js';
 import { EntryType } from './core/message.js';
 import { DiskStorage } from './disk/disk-storage.js';
-import { SimulatedDisk } from './disk/simulated-disk.js';
 import { emptyConfState } from './log/storage.js';
 
 // Tests complete nodes whose state is ahead of their disk. `core/apply-limit.test.ts` tests the limit in detail.

@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { SeededRandom, utf8 } from '@dcache/base';
 import { turn, until } from '@dcache/testing';
 import { retry, TestCluster, type TextNode } from '#test/cluster.js';
+import { SimulatedDisk } from '#test/simulated-disk.js';
 import { DiskStorage } from './disk/disk-storage.js';
-import { SimulatedDisk } from './disk/simulated-disk.js';
 import { MemoryStorage } from './log/storage.js';
 
 /**

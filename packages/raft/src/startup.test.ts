@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { TextMap } from '#test/cluster.js';
+import { SimulatedDisk } from '#test/simulated-disk.js';
 import { confStateOf, metadataOf, writeState } from '#test/storage.js';
 import { DiskStorage } from './disk/disk-storage.js';
-import { SimulatedDisk } from './disk/simulated-disk.js';
 import { bootstrapWithState, restoreState } from './startup.js';
 
 function open(disk: SimulatedDisk): Promise<DiskStorage> {

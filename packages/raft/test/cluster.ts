@@ -3,10 +3,10 @@ import { steadyClock, turn, until } from '@dcache/testing';
 import type { ConfChangeV2 } from '#src/core/conf-change.js';
 import type { ConfState, NodeId, SnapshotMetadata } from '#src/core/message.js';
 import { type LogStorage, MemoryStorage } from '#src/log/storage.js';
-import { MemoryNetwork } from '#src/net/memory-network.js';
 import { RaftNode } from '#src/node.js';
 import type { RaftNodeOptions } from '#src/options.js';
 import type { AppliedEntry, StateMachine, StateMachineSnapshot } from '#src/state-machine.js';
+import { MemoryNetwork } from './memory-network.js';
 
 /** A map of strings. An entry is `key=value`. The reply is the previous value of the key. */
 export class TextMap implements StateMachine<string | undefined> {

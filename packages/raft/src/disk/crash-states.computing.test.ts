@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import { HandClock, seedCount, turn } from '@dcache/testing';
+import { SimulatedDisk } from '#test/simulated-disk.js';
 import { allOf, entriesOf, metadataOf, writeState } from '#test/storage.js';
 import type { Entry, HardState } from '../core/message.js';
 import { RaftError } from '../errors.js';
 import { DiskStorage } from './disk-storage.js';
-import { SimulatedDisk } from './simulated-disk.js';
 
 // Tests every possible damage to a small log. Afterwards the content must be correct, or an error must name the file.
 

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { TextMap } from '#test/cluster.js';
+import { SimulatedDisk } from '#test/simulated-disk.js';
 import { allOf, entriesOf, metadataOf, writeState } from '#test/storage.js';
 import { restoreState } from '../startup.js';
 import { DiskStorage, type DiskStorageOptions } from './disk-storage.js';
 import { readSmallFile, replaceFile, syncDirectories } from './durable-file.js';
 import { NewestSegment } from './newest-segment.js';
-import { SimulatedDisk } from './simulated-disk.js';
 import { snapshotName } from './snapshot-directory.js';
 
 const directory = '/log';

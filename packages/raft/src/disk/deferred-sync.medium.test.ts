@@ -3,10 +3,10 @@ import { test } from 'node:test';
 import { type Logger, SeededRandom, silentLogger, utf8 } from '@dcache/base';
 import { HandClock, turn, until } from '@dcache/testing';
 import { quiet, TestCluster } from '#test/cluster.js';
+import { SimulatedDisk } from '#test/simulated-disk.js';
 import { allOf, entriesOf, metadataOf, writeState } from '#test/storage.js';
 import { DiskStorage } from './disk-storage.js';
 import { segmentName } from './segment-store.js';
-import { SimulatedDisk } from './simulated-disk.js';
 
 const firstSegment = `/log/${segmentName(1)}`;
 

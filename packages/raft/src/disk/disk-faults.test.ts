@@ -3,12 +3,12 @@ import { test } from 'node:test';
 import { SeededRandom, silentLogger } from '@dcache/base';
 import { HandClock, seedCount, turn } from '@dcache/testing';
 import { codeOf } from '#test/cluster.js';
+import { SimulatedDisk } from '#test/simulated-disk.js';
 import { allOf, entriesOf, metadataOf, writeState } from '#test/storage.js';
 import { type Entry, EntryType, type HardState } from '../core/message.js';
 import { RaftError } from '../errors.js';
 import { DiskStorage, type DiskStorageOptions } from './disk-storage.js';
 import { segmentName } from './segment-store.js';
-import { SimulatedDisk } from './simulated-disk.js';
 import { snapshotName } from './snapshot-directory.js';
 
 const directory = '/log';

@@ -7,10 +7,10 @@ import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { SeededRandom } from '@dcache/base';
 import { onlyOnLinux, temporaryDirectory } from '@dcache/testing';
+import { SimulatedDisk } from '#test/simulated-disk.js';
 import { allOf, entriesOf, metadataOf, testLogStorage, writeState } from '#test/storage.js';
 import { DiskStorage, type DiskStorageOptions } from './disk-storage.js';
 import { type FileSystem, nodeFileSystem } from './file-system.js';
-import { SimulatedDisk } from './simulated-disk.js';
 
 const folder = temporaryDirectory('raft-disk-');
 let made = 0;

@@ -3,9 +3,9 @@ import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import { turn } from '@dcache/testing';
 import { codeOf } from '#test/cluster.js';
+import { SimulatedDisk } from '#test/simulated-disk.js';
 import { allOf, entriesOf, metadataOf, writeState } from '#test/storage.js';
 import { DiskStorage } from './disk-storage.js';
-import { SimulatedDisk } from './simulated-disk.js';
 
 const directory = '/var/node/log';
 

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import { temporaryDirectory } from '@dcache/testing';
+import { SimulatedDisk } from '#test/simulated-disk.js';
 import { metadataOf, writeState } from '#test/storage.js';
 import { DiskStorage, type DiskStorageOptions } from './disk-storage.js';
 import { replaceFile } from './durable-file.js';
-import { SimulatedDisk } from './simulated-disk.js';
 
 const directory = '/log';
 const stem = (index: number): string => `snapshot-${String(index).padStart(16, '0')}-1`;

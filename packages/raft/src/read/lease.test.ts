@@ -3,11 +3,11 @@ import { test } from 'node:test';
 import { SeededRandom, utf8 } from '@dcache/base';
 import { HandClock, turn, until } from '@dcache/testing';
 import { codeOf, TextMap, type TextNode } from '#test/cluster.js';
+import { MemoryNetwork } from '#test/memory-network.js';
+import { SimulatedDisk } from '#test/simulated-disk.js';
 import { MessageType, makeMessage } from '../core/message.js';
 import { DiskStorage } from '../disk/disk-storage.js';
-import { SimulatedDisk } from '../disk/simulated-disk.js';
 import { type LogStorage, MemoryStorage } from '../log/storage.js';
-import { MemoryNetwork } from '../net/memory-network.js';
 import { RaftNode } from '../node.js';
 import { Lease, VotePromise } from './lease.js';
 

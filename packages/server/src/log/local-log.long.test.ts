@@ -3,7 +3,7 @@ import { mkdir, readdir, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { SeededRandom, silentLogger, systemClock } from '@dcache/base';
-import { SimulatedDisk } from '@dcache/raft';
+import { SimulatedDisk } from '@dcache/raft/testing';
 import { seedCount, temporaryDirectory } from '@dcache/testing';
 import { LocalLog } from './local-log.js';
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DiskStorage, SimulatedDisk } from '@dcache/raft';
+import { DiskStorage } from '@dcache/raft';
+import { SimulatedDisk } from '@dcache/raft/testing';
 import { turn } from '@dcache/testing';
 import { readBlockBytes, Volume } from './volume.js';
 

@@ -1,6 +1,7 @@
 import { SeededRandom } from '@dcache/base';
 import { type Command, CommandType, encodeLogEntry, type Reply, type SetCommand } from '@dcache/protocol';
-import { DiskStorage, type NodeId, RaftNode, SimulatedDisk, type StateMachine } from '@dcache/raft';
+import { DiskStorage, type NodeId, RaftNode, type StateMachine } from '@dcache/raft';
+import { SimulatedDisk } from '@dcache/raft/testing';
 import type { StoreOptions } from '@dcache/store';
 import { CacheStateMachine } from 'dcache';
 import type { Connections } from '../platform/connections.js';

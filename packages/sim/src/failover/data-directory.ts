@@ -1,5 +1,6 @@
 import { SeededRandom } from '@dcache/base';
-import { DiskStorage, MemoryStorage, SimulatedDisk } from '@dcache/raft';
+import { DiskStorage, MemoryStorage } from '@dcache/raft';
+import { SimulatedDisk } from '@dcache/raft/testing';
 import { LocalLog, Volume } from 'dcache/simulation';
 import type { VirtualProcess } from '../platform/process.js';
 import { slowFileSystem } from '../platform/slow-disk.js';

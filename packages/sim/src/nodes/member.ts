@@ -10,9 +10,9 @@ import {
   type RaftErrorCode,
   type RaftNodeOptions,
   type RaftStatus,
-  SimulatedDisk,
   type Transport,
 } from '@dcache/raft';
+import { SimulatedDisk } from '@dcache/raft/testing';
 import { type Change, LocalLog, type PeerTime, SupersededError } from 'dcache/simulation';
 import type { Connections } from '../platform/connections.js';
 import type { Pool } from '../platform/pool.js';

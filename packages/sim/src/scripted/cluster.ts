@@ -1,6 +1,7 @@
 import { SeededRandom } from '@dcache/base';
 import { ReadLevel } from '@dcache/protocol';
-import { DiskStorage, MemoryStorage, type Message, type NodeId, SimulatedDisk } from '@dcache/raft';
+import { DiskStorage, MemoryStorage, type Message, type NodeId } from '@dcache/raft';
+import { SimulatedDisk } from '@dcache/raft/testing';
 import { featureLevel, LeaseView, LocalLog } from 'dcache/simulation';
 import { clusterId, hostOf } from '../nodes/layout.js';
 import { ask } from '../platform/ask.js';

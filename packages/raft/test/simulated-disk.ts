@@ -1,7 +1,7 @@
 import { dirname } from 'node:path';
 import { assert, type Random, SeededRandom } from '@dcache/base';
-import { RaftError } from '../errors.js';
-import type { DiskFile, FileSystem } from './file-system.js';
+import type { DiskFile, FileSystem } from '#src/disk/file-system.js';
+import { RaftError } from '#src/errors.js';
 
 /** A device writes a sector completely or not at all. */
 const sectorBytes = 512;

@@ -1,6 +1,6 @@
 import { assert, type Random, SeededRandom } from '@dcache/base';
-import type { Message, NodeId } from '../core/message.js';
-import { decodeMessages, encodeMessages } from '../wire/codec.js';
+import type { Message, NodeId } from '#src/core/message.js';
+import { decodeMessages, encodeMessages } from '#src/wire/codec.js';
 import {
   decodeSnapshotAck,
   decodeSnapshotPiece,
@@ -8,8 +8,8 @@ import {
   encodeSnapshotPiece,
   type SnapshotAck,
   type SnapshotPiece,
-} from '../wire/snapshot-frame.js';
-import type { Transport, TransportHandler } from '../wire/transport.js';
+} from '#src/wire/snapshot-frame.js';
+import type { Transport, TransportHandler } from '#src/wire/transport.js';
 
 export interface MemoryNetworkOptions {
   /** Probability that a message gets lost, from 0 to 1. Can be changed later. Default 0. */
