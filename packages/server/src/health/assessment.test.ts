@@ -77,7 +77,7 @@ test('an in-memory cluster is not told to check its disks', () => {
   for (const text of [outage, warnings[0]]) assert.match(text!, /network and CPU$/);
 });
 
-const oldAssessment = {
+const baseAssessment = {
   toleratedFailures: 2,
   isCommitStalled: true,
   outage: 'o',
@@ -87,13 +87,8 @@ const oldAssessment = {
 };
 const sender = { heard: [7], backup: { canVote: false, reachesStore: true, problem: 'p' } };
 
-test('a report of version 0.10.0 can be read', () => {
-  const report = { ...sender, isStuck: false, assessment: oldAssessment, appliedIndex: undefined };
-  assert.deepEqual(decodeReport(Buffer.from('0601000000000000000701700201016f010177', 'hex')), report);
-});
-
 test('a report keeps its bytes, and a later version may append to it', () => {
-  const assessment = { ...oldAssessment, isOutOfSpace: true, problems: new Map([[7, 'failed' as const]]) };
+  const assessment = { ...baseAssessment, isOutOfSpace: true, problems: new Map([[7, 'failed' as const]]) };
   const report = { ...sender, isStuck: true, assessment, appliedIndex: 9 };
   const hex = '1e010000000000000007017002010001017709016f010000000000000007066661696c6564';
   assert.equal(Buffer.from(encodeReport(report)).toString('hex'), hex);

@@ -134,10 +134,9 @@ test('the assessment of a silent leader expires, unless a large message delays i
   assert.equal(health.assessment.toleratedFailures, 0);
 });
 
-test('under a leader of version 0.10.0, a follower is stuck only if it does not apply committed entries', () => {
+test('without a report from its leader, a follower is stuck only if it does not apply committed entries', () => {
   const { health, status, run } = member(2);
   const commit = (): void => {
-    health.receive(1, Buffer.from('070100000000000000020001000000', 'hex'));
     status.commitIndex++;
   };
   run(() => {

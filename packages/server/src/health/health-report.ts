@@ -5,23 +5,20 @@ import type { SecurityHealth } from '../security/security.js';
 /*
  * The health report that members exchange:
  *
- *   report      flags:u8 | count:varint | { heard:u64 }* | backupProblem:text | [ assessment ] | [ extension ] | [ down ]
- *               | [ security ]
+ *   report      flags:u8 | count:varint | { heard:u64 }* | backupProblem:text | [ assessment ] | [ down ] | [ security ]
  *   assessment  toleratedFailures:varint | isCommitStalled:u8 | outage:text | count:varint | { warning:text }*
- *   extension   appliedIndex:varint | diskOutage:text | count:varint | { member:u64 | problem:text }*
+ *               | appliedIndex:varint | diskOutage:text | count:varint | { member:u64 | problem:text }*
  *   down        version:varint | count:varint | { name:text | isReplaced:u8 }*
  *   security    canRestart:u8 | count:varint | { warning:text }*
  *
  * `Flag` defines the bits of `flags`. An empty text stands for undefined. Later versions may append fields.
- *
- * Version 0.10.0 has no extension. Its nodes become unready at any `outage`, so full disks have their own field.
  */
 
 const Flag = {
   canVote: 1,
   reachesStore: 2,
-  hasAssessment: 4,
-  hasExtension: 8,
+  /** Two bits, which are always set together. */
+  hasAssessment: 12,
   isStuck: 16,
   hasDown: 32,
   hasSecurity: 64,
@@ -83,7 +80,7 @@ export function encodeReport(report: HealthReport): Uint8Array {
   const flags =
     (backup.canVote ? Flag.canVote : 0) |
     (backup.reachesStore ? Flag.reachesStore : 0) |
-    (assessment ? Flag.hasAssessment | Flag.hasExtension : 0) |
+    (assessment ? Flag.hasAssessment : 0) |
     (isStuck ? Flag.isStuck : 0) |
     (down ? Flag.hasDown : 0) |
     (hasSecurity ? Flag.hasSecurity : 0);
@@ -122,11 +119,10 @@ export function decodeReport(bytes: Uint8Array): HealthReport {
       problem: reader.text() || undefined,
     },
     isStuck: (flags & Flag.isStuck) !== 0,
-    assessment: (flags & Flag.hasAssessment) === 0 ? undefined : readAssessment(reader),
-    appliedIndex: undefined,
+    ...((flags & Flag.hasAssessment) === 0
+      ? { assessment: undefined, appliedIndex: undefined }
+      : readAssessment(reader)),
   };
-  if (report.assessment && (flags & Flag.hasExtension) !== 0)
-    report = { ...report, appliedIndex: reader.varint(), assessment: readExtension(reader, report.assessment) };
   if ((flags & Flag.hasDown) !== 0) report = { ...report, down: readDown(reader) };
   if ((flags & Flag.hasSecurity) === 0) return report;
   return { ...report, security: { canRestart: reader.u8() !== 0, warnings: reader.many(() => reader.text()) } };
@@ -139,20 +135,15 @@ function readDown(reader: ByteReader): DownRecord {
   };
 }
 
-function readAssessment(reader: ByteReader): Assessment {
-  return {
-    toleratedFailures: reader.varint(),
-    isCommitStalled: reader.u8() !== 0,
-    outage: reader.text() || undefined,
-    isOutOfSpace: false,
-    warnings: reader.many(() => reader.text()),
-    problems: new Map(),
-  };
-}
-
-function readExtension(reader: ByteReader, assessment: Assessment): Assessment {
+function readAssessment(reader: ByteReader): Pick<HealthReport, 'assessment' | 'appliedIndex'> {
+  const toleratedFailures = reader.varint();
+  const isCommitStalled = reader.u8() !== 0;
+  const otherOutage = reader.text();
+  const warnings = reader.many(() => reader.text());
+  const appliedIndex = reader.varint();
   const diskOutage = reader.text();
   const problems = new Map(reader.many(() => [reader.u64(), reader.text() as MemberProblem] as const));
-  if (diskOutage === '') return { ...assessment, problems };
-  return { ...assessment, outage: diskOutage, isOutOfSpace: true, problems };
+  const outage = diskOutage || otherOutage || undefined;
+  const isOutOfSpace = diskOutage !== '';
+  return { appliedIndex, assessment: { toleratedFailures, isCommitStalled, outage, isOutOfSpace, warnings, problems } };
 }

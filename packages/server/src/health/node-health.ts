@@ -69,7 +69,6 @@ export class NodeHealth {
   observe(report: Pick<HealthReport, 'heard' | 'appliedIndex'> | undefined): void {
     const { id, leader, term, commitIndex, appliedIndex, appliedTerm, isDiskFull, writingForMs } = this.#status();
     this.#unheardCount = report && !report.heard.includes(id) ? this.#unheardCount + 1 : 0;
-    // A leader running version 0.10.0 does not report its applied index.
     const leaderIndex = report?.appliedIndex ?? commitIndex;
     // A target of 0 is always met. The leader cannot lag behind itself, and a term without a leader has no entries.
     const targetIndex = leader === id ? 0 : leaderIndex;
