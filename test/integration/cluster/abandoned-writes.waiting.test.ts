@@ -41,6 +41,7 @@ for (const [where, flags, skip] of [
     const sockets = new Map<string, Socket>();
     for (const [key, request] of Object.entries(requests)) sockets.set(key, await open(frozen, request('first')));
     const patient = await open(frozen, command('SET', 'patient', 'first'));
+    const silent = await open(frozen, command('PING'));
     await using client = new Client({ address: `127.0.0.1:${frozen.rpcPort}`, discover: false, timeoutMs: 60_000 });
     await client.set('grpc', 'first');
 
@@ -49,6 +50,7 @@ for (const [where, flags, skip] of [
     const call = client.set('grpc', 'old', { signal: cancellation.signal }).catch(() => {});
     for (const [key, socket] of sockets) socket.write(requests[key]!('old'));
     patient.write(command('SET', 'patient', 'late'));
+    silent.end(command('CLIENT', 'REPLY', 'OFF') + command('SET', 'silent', 'late'));
     // This is the length of the outage.
     await sleep(2_000);
     for (const socket of sockets.values()) socket.destroy();
@@ -66,6 +68,7 @@ for (const [where, flags, skip] of [
       return Number(/^dcache_abandoned_writes_total (\d+)/m.exec(text)![1]) >= keys.length;
     });
     for (const key of keys) assert.equal((await other.get(key)).text, 'new', key);
+    await eventually('the write without a reply', async () => (await other.get('silent')).text === 'late');
   });
 
 test('a node that is still joining drops the writes whose clients have left', async (t) => {

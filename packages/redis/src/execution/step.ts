@@ -130,11 +130,11 @@ export class Step {
 
   /**
    * The client, if this step may be dropped when the client gives up. That is not so if the step arrived together with
-   * a write that was applied: an INCR must not lose its EXPIRE.
+   * a write that was applied: an INCR must not lose its EXPIRE. A client that has turned replies off never gives up.
    */
   get caller(): Caller | undefined {
     const { client } = this.owner;
-    return this.input === client.appliedInput ? undefined : client.caller;
+    return this.input === client.appliedInput || client.replyMode === 'off' ? undefined : client.caller;
   }
 
   /** Whether CLIENT NO-TOUCH applies. As in Redis, it does not apply to `TOUCH`. */
