@@ -194,6 +194,8 @@ test("a copy of a filler's context has all its members", async () => {
   await cache.getOrSet('k', (_, context) => {
     const copy = { ...context };
     assert.ok(copy.signal instanceof AbortSignal && copy.signal === context.signal);
+    for (const wrapper of [new Proxy(context, {}), Object.create(context) as typeof context])
+      assert.equal(wrapper.signal, copy.signal);
     copy.setTtl('1h');
     return 'value';
   });
