@@ -16,7 +16,6 @@ interface Probe {
   /** Number of helpers (members asked to ping the target) that send a nack if the target does not respond. */
   nacksExpected: number;
   nacksReceived: number;
-  /** Whether indirect probes were sent. If so, the ack cannot be used to measure the round-trip time. */
 }
 
 /** An indirect probe that this member is running on behalf of another. */
