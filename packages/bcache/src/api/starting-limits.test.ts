@@ -9,6 +9,7 @@ import { closeAll, local, pair } from '#test/local.js';
 import { type Bus, busProtocol, spacesProtocol } from '../bus/bus.js';
 import { MemoryHub } from '../bus/memory-bus.js';
 import { type Cache, createCache } from '../cache.js';
+import { topUpMs } from '../core/replication/top-up.js';
 import { evictionNames } from '../eviction/policies.js';
 import type { CacheOptions } from '../options.js';
 
@@ -135,6 +136,53 @@ test('a namespace that opens after the node has forgotten its evictions recovers
   products.delete('p3');
   await cache.ready();
   assert.deepEqual([products.stats().keys, ['p1', 'p2', 'p3'].some((key) => products.has(key))], [count - 3, false]);
+});
+
+/** Starts a node that has joined full peers with these values of `maxKeys`. Each peer has evicted a key. */
+async function joinedToFullPeers(context: TestContext, peerLimits: readonly number[]): Promise<Cache> {
+  const [hub, clock] = [new MemoryHub(), new HandClock()];
+  const nodes: Cache[] = [];
+  context.after(() => Promise.all(nodes.map((node) => node.close({ timeout: 0 }))));
+  const start = async (maxKeys: number): Promise<Cache> => {
+    const node = await createCache({ maxKeys, clock, bus: hub.bus(`node${nodes.length}`) });
+    nodes.push(node);
+    await node.ready();
+    return node;
+  };
+  for (const maxKeys of peerLimits) await start(maxKeys);
+  for (let i = 0; i < 400; i++) nodes[0]!.namespace('products').set(`p${i}`, i);
+  assert.ok(await nodes[0]!.flush({ peers: true }));
+  return start(100);
+}
+
+test('the fetch for new limits does not copy the same values from every peer', async (context) => {
+  const cache = await joinedToFullPeers(context, new Array<number>(6).fill(300));
+  const before = cache.stats().states;
+  cache.namespace('products', { maxKeys: 1_000 });
+  await cache.ready();
+  // One fetch adds the values, and a second one adds none. The third transfer is the top-up of the partial first state.
+  assert.deepEqual([cache.stats().keys, cache.stats().states - before], [300, 3]);
+});
+
+test('the fetch for new limits continues with a larger peer after a small one had nothing new', async (context) => {
+  const cache = await joinedToFullPeers(context, [50, 50, 300, 50]);
+  cache.namespace('products', { maxKeys: 1_000 });
+  await cache.ready();
+  assert.equal(cache.stats().keys, 300);
+});
+
+test('a node that has been running for long fetches only the namespace that it opens', async (context) => {
+  const { old, cache, clock } = await joined(context, { maxKeys: 100 }, (node) => {
+    for (let i = 0; i < 100; i++) node.set(`k${i}`, i);
+  });
+  await pass(clock, topUpMs + 1_000);
+  for (let i = 0; i < 120; i++) old.namespace('tenant').set(`t${i}`, i);
+  await old.flush({ peers: true });
+  const records: number[] = [];
+  cache.on('sync-end', (event) => records.push(event.records));
+  const tenant = cache.namespace('tenant', { maxKeys: 1_000 });
+  await cache.ready();
+  assert.deepEqual([tenant.stats().keys, records], [120, [120]]);
 });
 
 test('a frozen peer delays ready by five seconds, and supplies its values when it wakes up', async (context) => {

@@ -30,6 +30,7 @@ export function advanceReadiness(context: ReplicatorContext): void {
 /** Marks this node as having caught up with its peers. */
 export function becomeReady(context: ReplicatorContext): void {
   context.isReady = true;
+  context.readyAtMs = Math.min(context.readyAtMs, context.monotonicMs);
   emitReadyIfComplete(context);
 }
 

@@ -4,7 +4,7 @@
 // of 1,000, and b requests that namespace from a. Like a top-up (`top-up.ts`), the transfer adds only values that fit,
 // removes nothing and changes no position.
 //
-// Each peer is asked in turn, until one that has dropped nothing has replied. The requests are tracked for each peer, so
+// Each peer is asked in turn, until one has dropped nothing or adds nothing. The requests are tracked for each peer, so
 // that an unresponsive peer does not hold up the others.
 
 import type { Limits } from '../memory/budget.js';
@@ -13,8 +13,8 @@ import type { ReplicatorContext } from './context.js';
 import { type PositionEntry, StateReach } from './message.js';
 import { coversPositions } from './positions.js';
 import { requestAllPositions, requestState } from './send.js';
-import { idleTimeoutMs, type Refetch } from './state-transfer.js';
-import { topUpMs } from './top-up.js';
+import { idleTimeoutMs, type Refetch, type StateReceiver } from './state-transfer.js';
+import { isClearlyMore, topUpMs } from './top-up.js';
 
 /** Beyond this many namespaces, a node requests the whole state instead. */
 const maxSpaces = 1_024;
@@ -27,9 +27,11 @@ export function limitSpace(context: ReplicatorContext, space: Space, limits: Lim
   const mayLackValues = store.hasDropped || context.hasPartialState;
   const hadEntries = space.index.size > 0;
   if (!budgets.limit(space, limits) || !mayLackValues || peers.length === 0) return;
-  // The namespace may have displaced the values of others, which fit now that it has left their budget.
-  const needsAll =
+  // The namespace may have displaced the values of others, which fit now that it has left their budget. Only a new node
+  // fetches those, because a running one would copy the whole state for each tenant that a peer has opened first.
+  const hasDisplaced =
     hadEntries && previousBudget.hasDropped && previousBudget.hasSpareRoom && previousBudget === budgets.shared;
+  const needsAll = hasDisplaced && nowMs <= context.readyAtMs + topUpMs;
   if (needsAll) previousBudget.hasDropped = false;
   else if (space.mode !== 'replicate' || budgets.of(space).isFull) return;
   const wasWaiting = refetches.size > 0;
@@ -67,9 +69,17 @@ export function refetchFrom(context: ReplicatorContext, peer: string, entries: r
   requestState(context, peer, { isTopUp: true, refetch });
 }
 
-/** Call this when a peer that has dropped nothing has served a refetch. The other peers need not repeat it. */
-export function completeRefetch({ refetches }: ReplicatorContext, { spaces, positions }: Refetch): void {
+/**
+ * Call this when a peer has served a refetch. No other peer need repeat it if that peer has dropped nothing. If under 1%
+ * of its records were new, the peers hold much the same values, so only those with more keys are still asked.
+ */
+export function completeRefetch(context: ReplicatorContext, receiver: StateReceiver, isPartial: boolean): void {
+  const { refetches, peerReports } = context;
+  const { spaces, positions } = receiver.refetch!;
+  if (isPartial && receiver.keysGained >= receiver.records / 100) return;
+  const keysOf = (peer: string): number | undefined => peerReports.get(peer)?.status?.keys;
   for (const [peer, other] of refetches) {
+    if (isPartial && isClearlyMore(keysOf(peer) ?? Infinity, keysOf(receiver.from) ?? 0)) continue;
     const isCovered = spaces === undefined || other.spaces?.every((name) => spaces.includes(name)) === true;
     // The requests that one change of limits has caused share their positions.
     if (isCovered && other.positions === positions) refetches.delete(peer);
