@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HandClock, passUntil, turn } from '@dcache/testing';
+import { HandClock, passUntil, turn, until } from '@dcache/testing';
 import { FakeClient, FakeServer } from '#test/fake-redis.js';
 import { closeAll, connected, local } from '#test/local.js';
 import { redisBus } from '../adapters/redis.js';
@@ -88,6 +88,26 @@ test('flush survives lost messages, and returns false if a peer stays silent or 
     assert.deepEqual([result, caches[2]!.has('k')], [expected, expected], fault);
     await Promise.all(caches.map((cache) => cache.close({ timeout: 0 })));
   }
+});
+
+test("flush also waits for a peer's changes that this node has seen, such as the result of an update", async (context) => {
+  const hub = new MemoryHub();
+  const clock = new HandClock();
+  const caches = await connected<number>(['a', 'b', 'c'], { clock }, hub);
+  await turn();
+  const deliver = hub.deliver.bind(hub);
+  context.mock.method(hub, 'deliver', (from: string, to: string, bytes: Uint8Array) => {
+    if (from !== 'b' || to !== 'c') deliver(from, to, bytes);
+  });
+  caches[1]!.set('k', 1);
+  await until('a has the value', () => caches[0]!.has('k'));
+  let result: boolean[] | undefined;
+  void caches[0]!.flush({ peers: true }).then((isConfirmed) => {
+    result = [isConfirmed, caches[2]!.has('k')];
+  });
+  await passUntil(clock, 'flush has returned', () => result !== undefined, { stepMs: 5 });
+  assert.deepEqual(result, [true, true]);
+  await Promise.all(caches.map((cache) => cache.close({ timeout: 0 })));
 });
 
 test('a cache without peers confirms immediately, and flush rejects invalid options', async () => {
