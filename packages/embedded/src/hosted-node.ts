@@ -70,7 +70,8 @@ export class HostedNode {
     this.#registryPath = await registerNode({
       ...ports,
       pid: process.pid,
-      clientPort,
+      // `dcache-client servers` and the error `not-leader` name a node by its RPC address.
+      otherAddresses: [`127.0.0.1:${clientPort}`, this.#server.rpcAddr],
       // The working directory may have been deleted.
       cwd: await realpath('.').catch(() => ''),
       dataDir: dataDir && resolve(dataDir),

@@ -1,12 +1,15 @@
 /** `dcache-client` and Prometheus beside embedded nodes that have no data directory and no fixed port. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { silentLogger } from '@dcache/base';
+import { registerNode } from '@dcache/base/local-nodes';
 import { onlyInFullRun } from '@dcache/testing';
 import { type EmbeddedOptions, type EmbeddedRedis, embedRedis } from 'dcache/embedded';
 import { Redis } from 'ioredis';
@@ -68,6 +71,24 @@ test('the client finds a generated password, and a secret in .env', async (t) =>
   assert.match(await client('--data-dir other status', noSecret), /^1 (?!.*Bearer).*DCACHE_SECRET/);
   writeFileSync(join(cwd, '.env'), `DCACHE_SECRET="${secret}"\n`);
   assert.match(await client('--data-dir other status', noSecret), /^0 /);
+});
+
+test('with --addr, the client does not query the nodes of other applications, which may be suspended', async (t) => {
+  const { start, client } = application(t);
+  const { port } = await start({ secret: undefined });
+  let queryCount = 0;
+  const other = createServer((socket) => {
+    queryCount++;
+    socket.destroy();
+  });
+  await once(other.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => other.close());
+  const questions = { port: (other.address() as AddressInfo).port, key: 'key' };
+  const entry = { pid: process.pid, address: '127.0.0.1:1', cwd: '', dataDir: undefined, backup: undefined };
+  const path = await registerNode({ ...entry, questions, proofs: [] });
+  t.after(() => rmSync(path!));
+  assert.equal(await client(`--addr localhost:${port} set key value`, { DCACHE_SECRET: '' }), '0 ');
+  assert.equal(queryCount, 0);
 });
 
 test('the client sends Redis commands, in any database', async (t) => {

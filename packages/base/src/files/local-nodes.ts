@@ -12,8 +12,8 @@ import { type Owner, readOwnerFile } from './data-directory.js';
 export interface LocalNodeEntry
   extends Required<Pick<Owner, 'pid' | 'address' | 'questions'>>,
     Pick<Owner, 'passwordPort'> {
-  /** The port that the node's application uses. Missing up to version 0.12.0. */
-  readonly clientPort?: number;
+  /** The address that the node's application uses, and its RPC address. Missing up to version 0.12.0. */
+  readonly otherAddresses?: readonly string[];
   readonly cwd: string;
   readonly dataDir: string | undefined;
   readonly backup: string | undefined;

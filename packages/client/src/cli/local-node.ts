@@ -120,13 +120,12 @@ async function resolveDestination(
 async function findNodeAt([target = '', ...others]: readonly string[]): Promise<LocalNodeEntry | undefined> {
   const [, port] = /^(?:localhost|127\.0\.0\.1):(\d+)$/.exec(target) ?? [];
   if (port === undefined || others.length > 0) return undefined;
-  const nodes = await registeredNodes(/* secret */ undefined);
-  // `servers` and the error `not-leader` name a node by its RPC address.
-  const statuses = await Promise.all(nodes.map((node) => queryStatus(node)));
-  return nodes.find(({ clientPort, address }, at) => {
-    const status = statuses[at];
-    return status && [`127.0.0.1:${clientPort}`, address, status.rpcAddr].includes(`127.0.0.1:${port}`);
-  });
+  // Query no other node, because a suspended one would delay the command.
+  for (const node of await registeredNodes(/* secret */ undefined)) {
+    const { address, otherAddresses = [] } = node;
+    if ([address, ...otherAddresses].includes(`127.0.0.1:${port}`) && (await queryStatus(node))) return node;
+  }
+  return undefined;
 }
 
 /** Returns the password for a running node: the one that it generated, or else the application's secret. */
