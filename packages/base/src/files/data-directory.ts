@@ -127,12 +127,15 @@ export async function inheritOwnership(path: string): Promise<void> {
   }
 }
 
-/** Creates a `.gitignore` unless the directory has one. By default, it ignores everything. Never rejects. */
-export async function hideFromGit(directory: string, patterns: readonly string[] = ['*']): Promise<void> {
+/**
+ * Creates a `.gitignore` unless the directory has one. Without `patterns`, the directory must be the node's own, and
+ * everything in it is ignored. Never rejects.
+ */
+export async function hideFromGit(directory: string, patterns?: readonly string[]): Promise<void> {
   const path = join(directory, '.gitignore');
-  // A full disk or a power failure can leave the file empty.
-  const isEmpty = (await stat(path).catch(() => undefined))?.size === 0;
-  await writeFile(path, `${patterns.join('\n')}\n`, { flag: isEmpty ? 'w' : 'wx', mode: 0o644 })
+  // A full disk or a power failure can leave the file empty. A user commits an empty one to keep a directory in git.
+  const isDamaged = !patterns && (await stat(path).catch(() => undefined))?.size === 0;
+  await writeFile(path, `${patterns?.join('\n') ?? '*'}\n`, { flag: isDamaged ? 'w' : 'wx', mode: 0o644 })
     .then(() => inheritOwnership(path))
     .catch(() => {});
 }
