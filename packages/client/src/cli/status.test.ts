@@ -20,3 +20,10 @@ test('voters without gRPC are not taken for a lost majority while the others kno
   assert.equal(await faultWith('grpc-disabled', undefined), 'no-leader');
   assert.equal(await faultWith('refused', 'a'), 'no-leader');
 });
+
+test('a token that may not see the status gets that error, instead of a lost majority', async () => {
+  const error = new ClientError('forbidden', 'the token is limited to a prefix');
+  const servers = [{ id: 'a', rpcAddr: 'a', voteStatus: 'Voter' }];
+  const client = { servers: async () => servers, admin: { status: () => Promise.reject(error) } };
+  await assert.rejects(fetchClusterStatus(client as never, ['a'], new AbortController().signal), error);
+});

@@ -75,8 +75,9 @@ function queryServers(
         const view = await client.admin.status(rpcAddr, { signal });
         return id === unknownName || view.id === id ? view : { id, rpcAddr, error: `${view.id} now has this address` };
       } catch (error) {
-        if (signal.aborted) throw error;
-        const { message, reason } = error as ClientError;
+        const { code, message, reason } = error as ClientError;
+        // A token that may not see the status must not make the cluster look unavailable.
+        if (signal.aborted || code === 'forbidden') throw error;
         return { id, rpcAddr, error: message, ...(reason === 'grpc-disabled' && { isGrpcDisabled: true as const }) };
       }
     }),
