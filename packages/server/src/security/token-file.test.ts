@@ -89,3 +89,12 @@ test('a session handle gives its ID only to the same prefix', () => {
     assert.notEqual(new EncryptedHandles(other, 'a').idOf(handle), id);
   }
 });
+
+test("session handles depend on the first administrator's token, and not on a team's", () => {
+  const handleWith = (team: string, administrator: string): number =>
+    new Tokens(fileWith(`name=shop role=write prefix=shop: ${team}`, administrator))
+      .check(`Bearer ${team}`, 'write', /* checksScope */ true)
+      .scope!.sessions.handleOf(1);
+  assert.equal(handleWith(shop, admin), handleWith(other, admin));
+  assert.notEqual(handleWith(shop, admin), handleWith(shop, other));
+});
