@@ -126,6 +126,7 @@ export class HandNode {
         seriesFor: ignore,
         nextId: ignore,
         recordRequest: ignore,
+        recordBatch: ignore,
         failed: ignore,
         noteError: ignore,
         observeRead: ignore,

@@ -47,12 +47,14 @@ export class ConnectionCaller implements Caller {
     return this.#endedAtMs ?? (this.#socket.destroyed ? Number.POSITIVE_INFINITY : undefined);
   }
 
-  /**
-   * Call when the client begins to wait for its next reply. This has no effect once the client has left, so its
-   * remaining requests are all treated alike.
-   */
+  /** Call when a new request arrives. Its disconnect may already have been seen. */
   beginWait(): void {
-    if (this.leftAtMs === undefined) this.sentAtMs = this.#clock.monotonicMs();
+    this.sentAtMs = this.#clock.monotonicMs();
+  }
+
+  /** Call when a pipeline advances. This has no effect once the client has left, so the rest is all treated alike. */
+  continueWait(): void {
+    if (this.leftAtMs === undefined) this.beginWait();
   }
 
   /** Call when the input ends. A server cannot tell a half-close from a close. */

@@ -62,7 +62,7 @@ export class ConnectionInput {
 
   /** Call when a group of commands has finished. */
   onGroupEnd(): void {
-    this.caller.beginWait();
+    this.caller.continueWait();
     this.#readsBacklog = false;
   }
 

@@ -92,3 +92,17 @@ test('the replies to a pipeline of subscriptions wait for one confirmation of th
   await turn();
   assert.match(replies(), /unsubscribe first :1$/);
 });
+
+test('a write behind a GET that waits for its barrier counts as new input', async () => {
+  const node = new HandNode();
+  node.server.cache.views = async () => node.find as never;
+  const { connection, send, socket } = node.connect();
+  await send('SET a 1');
+  await node.commit();
+  node.clock.pass(60_000);
+  socket.push('*2\r\n$3\r\nGET\r\n$1\r\nb\r\nSET a 2\r\n');
+  await turn(10);
+  assert.deepEqual(node.droppable, [true, true]);
+  // An earlier time would make the write look delayed by an outage that ended long ago.
+  assert.equal(connection.client.caller!.sentAtMs, node.clock.monotonicMs());
+});

@@ -107,3 +107,15 @@ test('long work is not a pause, and a node without other nodes drops nothing', a
     assert.equal(await fateOf(caller), 'runs');
   }
 });
+
+test('long after an outage, a request runs even if its disconnect is seen first', async () => {
+  const { clock, writes, connect, fateOf } = setUp();
+  const caller = connect();
+  writes.onDown();
+  clock.pass(2_000);
+  writes.onUp(/* wasUnreachable */ true);
+  clock.pass(60_000);
+  caller.end();
+  caller.beginWait();
+  assert.equal(await fateOf(caller), 'runs');
+});
