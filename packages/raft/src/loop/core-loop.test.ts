@@ -221,6 +221,11 @@ test('if the connection to the leader breaks, a follower campaigns when the leas
   assert.ok((await ticksUntilItStands((loop) => loop.reportUnreachable(3))) >= 20);
 });
 
+test('a node does not campaign while others rely on a lease that it has lent', async () => {
+  const lentTicks = 100;
+  assert.ok((await ticksUntilItStands((loop) => loop.votePromise.lend(lentTicks * 50))) >= lentTicks);
+});
+
 test('a follower that lost its leader votes for another as soon as the lease has expired', async () => {
   const clock = new HandClock();
   const { loop, sent, turns, take } = await makeFollower(new MemoryStorage(), clock);

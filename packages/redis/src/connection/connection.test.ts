@@ -106,3 +106,19 @@ test('a write behind a GET that waits for its barrier counts as new input', asyn
   // An earlier time would make the write look delayed by an outage that ended long ago.
   assert.equal(connection.client.caller!.sentAtMs, node.clock.monotonicMs());
 });
+
+test('each group of a pipeline begins a new wait, until the client has left', async () => {
+  const node = new HandNode();
+  const { connection, send, socket } = node.connect();
+  const caller = connection.client.caller!;
+  await send('SET a 1', 'PING', 'SET b 1', 'PING', 'SET c 1');
+  node.clock.pass(100);
+  await node.commit();
+  const secondGroupAtMs = node.clock.monotonicMs();
+  assert.equal(caller.sentAtMs, secondGroupAtMs);
+  socket.push(null);
+  await turn(5);
+  node.clock.pass(100);
+  await node.commit();
+  assert.deepEqual([caller.sentAtMs, caller.leftAtMs], [secondGroupAtMs, secondGroupAtMs]);
+});
