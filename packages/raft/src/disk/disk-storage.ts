@@ -298,13 +298,13 @@ export class DiskStorage implements LogStorage {
     this.#segments.removeUpTo(last);
   }
 
-  writeSnapshot(metadata: SnapshotMetadata): Promise<SnapshotFile> {
+  writeSnapshot(metadata: SnapshotMetadata, replacesNewer = false): Promise<SnapshotFile> {
     return createSnapshotFile(
       this.#fileSystem,
       this.#directory,
       this.#snapshots.nextTemporaryName(),
       metadata,
-      (path, fileBytes) => this.#adoptSnapshot(path, metadata, fileBytes),
+      (path, fileBytes) => this.#adoptSnapshot(path, metadata, fileBytes, replacesNewer),
       (bytes) => {
         this.#reclaimableBytes += bytes;
       },
@@ -325,22 +325,21 @@ export class DiskStorage implements LogStorage {
   // ------------------------------------------------------------------------------------------------------ snapshots
 
   /**
-   * Makes the complete, synced file `temporary` the current snapshot, unless a newer snapshot exists. Calls are
+   * Makes the complete, synced file at `path` the current snapshot, or removes it (see `writeSnapshot`). Calls are
    * serialized, because a local snapshot and one from the leader can finish at the same time.
    */
-  #adoptSnapshot(temporary: string, metadata: SnapshotMetadata, fileBytes: number): Promise<void> {
-    const adoption = this.#lastAdoption.then(() => this.#replaceSnapshot(temporary, metadata, fileBytes));
+  #adoptSnapshot(path: string, metadata: SnapshotMetadata, fileBytes: number, replacesNewer: boolean): Promise<void> {
+    const adoption = this.#lastAdoption.then(async () => {
+      const old = this.#snapshot;
+      if (old !== undefined && old.index >= metadata.index && !replacesNewer) return this.#fileSystem.remove(path);
+      await this.#snapshots.add(path, metadata);
+      this.#snapshot = metadata;
+      // A snapshot with the same index has the same name, so the new file has overwritten it.
+      if (old !== undefined && old.index !== metadata.index) await this.#snapshots.remove(old);
+      this.#snapshotBytes = fileBytes;
+    });
     this.#lastAdoption = adoption.catch(() => {});
     return adoption;
-  }
-
-  async #replaceSnapshot(temporary: string, metadata: SnapshotMetadata, fileBytes: number): Promise<void> {
-    const oldSnapshot = this.#snapshot;
-    if (oldSnapshot !== undefined && oldSnapshot.index >= metadata.index) return this.#fileSystem.remove(temporary);
-    await this.#snapshots.add(temporary, metadata);
-    this.#snapshot = metadata;
-    if (oldSnapshot !== undefined) await this.#snapshots.remove(oldSnapshot);
-    this.#snapshotBytes = fileBytes;
   }
 
   /** Empties the log, so that it continues after the snapshot. */

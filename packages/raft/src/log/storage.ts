@@ -58,9 +58,10 @@ export interface LogStorage extends LogReader {
   compact(index: number, unused?: IndexRange): void;
   /**
    * Creates a file for the state of a snapshot. Returns undefined if the storage keeps no snapshots. A file that is not
-   * finished is removed.
+   * finished is removed. So is a file that is not newer than the stored snapshot, unless `replacesNewer` is set. Set
+   * it only if the log has not been compacted beyond `metadata.index`.
    */
-  writeSnapshot(metadata: SnapshotMetadata): Promise<SnapshotFile> | undefined;
+  writeSnapshot(metadata: SnapshotMetadata, replacesNewer?: boolean): Promise<SnapshotFile> | undefined;
   /** Returns the latest snapshot, or undefined if there is none. */
   openSnapshot(): Promise<StoredSnapshot | undefined>;
   /** Waits for writes in progress, then releases files and locks. */

@@ -6,6 +6,7 @@ import { TextMap } from '#test/cluster.js';
 import { SimulatedDisk } from '#test/simulated-disk.js';
 import { metadataOf, writeState } from '#test/storage.js';
 import { DiskStorage } from '../disk/disk-storage.js';
+import { isSnapshotName, snapshotName } from '../disk/snapshot-directory.js';
 import { MemoryStorage } from '../log/storage.js';
 import type { SnapshotPiece } from '../wire/snapshot-frame.js';
 import { SnapshotExchange } from './snapshot-exchange.js';
@@ -92,8 +93,8 @@ async function followerOnDisk(failures = 0) {
   });
   const { exchange, acks } = exchangeWith({ storage, stateMachine });
   let transfers = 0;
-  const receive = async (index: number, requested = false) => {
-    const [transfer, metadata, data] = [++transfers, metadataOf(index, 3), utf8(`state ${index}`)];
+  const receive = async (index: number, requested = false, state = `state ${index}`) => {
+    const [transfer, metadata, data] = [++transfers, metadataOf(index, 3), utf8(state)];
     const outcome = () => acks.find((status) => status === 'done' || status === 'refused');
     acks.length = 0;
     exchange.onPiece(2, { type: 'begin', transfer, sequence: 0, term: 3, requested, metadata });
@@ -102,7 +103,7 @@ async function followerOnDisk(failures = 0) {
     await until('the transfer has ended', () => outcome() !== undefined);
     return outcome();
   };
-  return { storage, exchange, restored, receive };
+  return { fileSystem, storage, exchange, restored, receive };
 }
 
 test('a snapshot that a failed installation has left on the disk is not restored under another index', async () => {
@@ -113,10 +114,14 @@ test('a snapshot that a failed installation has left on the disk is not restored
   await storage.close();
 });
 
-test('a node that has lost its state waits for a snapshot that is not older than the one on its disk', async () => {
-  const { storage, exchange, restored, receive } = await followerOnDisk(1);
-  assert.deepEqual([await receive(20), exchange.isStateIntact], ['refused', false]);
-  assert.deepEqual([await receive(15, true), restored, exchange.isStateIntact], ['refused', [], false]);
-  assert.deepEqual([await receive(21, true), restored, exchange.isStateIntact], ['done', [[21, 'state 21']], true]);
-  await storage.close();
+test('a snapshot that could not be loaded is replaced by the next one, even if that is not newer', async () => {
+  for (const index of [15, 20, 21]) {
+    const { fileSystem, storage, exchange, restored, receive } = await followerOnDisk(1);
+    assert.deepEqual([await receive(20, false, 'damaged'), exchange.isStateIntact], ['refused', false]);
+    assert.deepEqual([await receive(index), exchange.isStateIntact], ['done', true]);
+    assert.deepEqual(restored, [[index, `state ${index}`]]);
+    const snapshotNames = (await fileSystem.list('/log')).filter(isSnapshotName);
+    assert.deepEqual(snapshotNames, [snapshotName(metadataOf(index, 3))]);
+    await storage.close();
+  }
 });

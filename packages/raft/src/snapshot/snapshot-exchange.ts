@@ -214,8 +214,9 @@ export class SnapshotExchange {
   async #install(from: NodeId, begin: Begin, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     const { metadata, term, requested } = begin;
     try {
-      // In-memory storage returns no file.
-      const file = this.#options.storage.writeSnapshot(metadata);
+      // If the state is lost, the stored snapshot could not be loaded. Waiting for a newer one could take forever,
+      // because the cluster may need this node to commit anything. In-memory storage returns no file.
+      const file = this.#options.storage.writeSnapshot(metadata, /* replacesNewer */ this.#integrity === 'lost');
       const storedSnapshot = file === undefined ? undefined : await this.#saveToDisk(await file, chunks);
       // While the file was being received, the log may have advanced the state beyond the snapshot.
       if (this.#integrity === 'lost' || this.#options.state().index < metadata.index) {
