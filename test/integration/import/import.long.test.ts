@@ -11,6 +11,7 @@ import { Redis } from 'ioredis';
 import { newRedis } from '../../fuzz/newer.js';
 import { Cluster, clientBin, type Node, run } from '../support/harness.js';
 import { noRedis, RedisEngine } from '../support/redis-engine.js';
+import { Link } from './import-links.js';
 import { contentOf, fill, Importer } from './import-sources.js';
 
 const programs = { 'the installed Redis': 'redis-server', 'Redis 8': newRedis(), Valkey: process.env['VALKEY_SERVER'] };
@@ -192,6 +193,24 @@ describe('an import', { skip: noRedis }, () => {
     assert.equal(await ours.get('a'), '1');
   });
 
+  test('reads an unchanged source twice, and notices a write to a key that it has already compared', async (t) => {
+    const { engine, theirs } = await source(t);
+    const link = await Link.to(engine.nodes[0]!.port);
+    t.after(() => link.close());
+    await theirs.set('watched', '1');
+    for (const isWriting of [false, true]) {
+      let readCount = 0;
+      link.onRequest = async (text) => {
+        if (/DUMP\r\n\$7\r\nwatched/.test(text)) readCount++;
+        else if (isWriting && readCount === 2) await theirs.set('watched', '2');
+        return 'pass' as const;
+      };
+      const text = await ends(start(t, `redis://${link.address}`, '--replace'), isWriting ? 7 : 0);
+      assert.equal(/the source changed during the comparison/.test(text), isWriting, text);
+      assert.equal(readCount, isWriting ? 3 : 2);
+    }
+  });
+
   test('keeps the keys of the cluster unless it is told otherwise, also if a file is damaged', async (t) => {
     const { engine, theirs } = await source(t);
     await theirs.pipeline().set('a', 'theirs').save().exec();
@@ -273,10 +292,11 @@ describe('an import', { skip: noRedis }, () => {
 
   test('continues as a replica without a new file, and keeps what clients write to the cluster', async (t) => {
     const { engine, theirs } = await source(t);
-    await theirs.mset('changed', '1', 'deleted', '1', 'later', '1');
+    await theirs.mset('changed', '1', 'deleted', '1', 'later', '1', 'retyped', '');
     const importer = start(t, engine.url, '--follow');
     await importer.says(/all keys are copied/);
     await ours.pipeline().set('changed', '2').del('deleted').set('new', '1').expire('later', 900).exec();
+    await ours.multi().del('retyped').rpush('retyped', '').exec();
     await theirs.pipeline().client('KILL', 'TYPE', 'REPLICA').set('next', '1').exec();
     await has('next', '1');
     assert.match(await theirs.info('stats'), /sync_full:1\r\nsync_partial_ok:1/);
@@ -286,6 +306,7 @@ describe('an import', { skip: noRedis }, () => {
       'deleted: it is missing',
       'new: it exists only in dcache',
       'later: its expiry',
+      'retyped: its value differs',
     ])
       assert.ok(text.includes(line), text);
     assert.deepEqual(await ours.mget('changed', 'deleted', 'new'), ['2', null, '1']);

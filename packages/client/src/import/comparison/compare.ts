@@ -40,13 +40,12 @@ export async function findDifferences(target: Target, keys: readonly ExpectedKey
   const faults: (string | undefined)[] = [];
   for (const batch of splitIntoBatches(keys)) {
     const commands: RequestArguments[] = [];
-    for (const expected of batch)
-      commands.push([isLarge(expected) ? 'EXISTS' : 'DUMP', expected.key], ['PEXPIRETIME', expected.key]);
+    for (const expected of batch) commands.push([readCommandOf(expected), expected.key], ['PEXPIRETIME', expected.key]);
     const replies = await target.sendPipeline(batch[0]!.database, commands);
     for (const [at, expected] of batch.entries()) {
       const reply = replies[2 * at]!;
       // 1 is the reply to `EXISTS` for a large collection, which must now be read in pages.
-      const actual = reply === 1 ? await readLargeDigest(target, expected) : digestOf(reply, expected.digest);
+      const actual = reply === 1 ? await readLargeDigest(target, expected) : digestOf(reply, expected);
       faults.push(differenceOf(expected, actual, Number(replies[2 * at + 1]), target));
     }
   }
@@ -88,8 +87,10 @@ export async function confirmTarget(target: Target, report: Report, repairedLoss
     report.problems.add(`${lossText(target.direction)}; repeat the ${target.direction.verb} with --replace`);
 }
 
-function isLarge({ digest }: ExpectedKey): boolean {
-  return digest.type !== undefined && digest.bytes > largeBytes;
+/** Chooses how to read a key. `GET` saves both sides the encoding and checksum of `DUMP`. */
+function readCommandOf({ digest }: ExpectedKey): 'GET' | 'DUMP' | 'EXISTS' {
+  if (digest.type === undefined) return digest.items > 0 ? 'GET' : 'DUMP';
+  return digest.bytes > largeBytes ? 'EXISTS' : 'DUMP';
 }
 
 /** Splits the keys into batches of limited size, each within one database. */
@@ -129,13 +130,15 @@ async function readLargeDigest(
   return digest;
 }
 
-/** Computes the digest of a reply to `DUMP`. A missing key gives an empty digest. */
-function digestOf(dump: ServerReply, expectedDigest: Digest): Digest | Error | ServerError {
-  if (dump instanceof ServerError) return dump;
-  const digest = new Digest(expectedDigest.horizonMs);
+/** Computes the digest of a reply to `GET` or `DUMP`. A missing key, or one of another type, gives an empty digest. */
+function digestOf(reply: ServerReply, expected: ExpectedKey): Digest | Error | ServerError {
+  const digest = new Digest(expected.digest.horizonMs);
+  if (reply instanceof ServerError) return reply.message.startsWith('WRONGTYPE') ? digest : reply;
+  if (!(reply instanceof Uint8Array)) return digest;
   try {
-    const isIntact = !(dump instanceof Uint8Array) || visitDump(dump, (part) => digest.add(part));
-    return isIntact ? digest : new Error('checksum mismatch');
+    if (readCommandOf(expected) === 'GET') digest.add({ value: reply });
+    else if (!visitDump(reply, (part) => digest.add(part))) return new Error('checksum mismatch');
+    return digest;
   } catch (error) {
     if (error instanceof PayloadError) return error;
     throw error;

@@ -2,7 +2,7 @@ import { confirmTarget } from '../comparison/compare.js';
 import type { Mirror } from '../copy/mirror.js';
 import type { Display } from '../report/display.js';
 import { formatCount, type Report } from '../report/report.js';
-import type { Source } from '../source/source.js';
+import type { Counters, Source } from '../source/source.js';
 import { describeOmissions } from '../source/source-extras.js';
 import { awaitPrimary } from '../source/source-replica.js';
 import type { Target } from '../target/target.js';
@@ -36,10 +36,12 @@ export async function compareSides(options: FinalComparison): Promise<void> {
   const { losses } = target;
   await source.check();
   await copyChanges();
-  await mirror.runPass(source, { onProgress: progressReporter(options, 'compared'), isComparing: true });
+  const counters = await source.counters();
+  const onProgress = progressReporter(options, 'compared');
+  const changeCount = await mirror.countChanges(() => mirror.runPass(source, { onProgress, isComparing: true }));
   if (!isMerging) await mirror.reportTargetOnlyKeys();
   await mirror.compareLibraries();
-  await confirmSource(options);
+  await confirmSource(options, changeCount === 0 ? counters : undefined);
   await source.check();
   for (const text of await describeOmissions(source)) report.problems.add(text);
   await confirmTarget(target, report, losses);
@@ -47,9 +49,10 @@ export async function compareSides(options: FinalComparison): Promise<void> {
 
 /**
  * Adds a problem to the report if the source has changed since its keys were compared, or a note if a change cannot be
- * ruled out. Copies any changes that it finds.
+ * ruled out. Copies any changes that it finds. If the comparison found no change, `unchangedAt` has the counters from
+ * its start. Unless they have advanced, that pass is the same evidence as another one would be.
  */
-async function confirmSource(options: FinalComparison): Promise<void> {
+async function confirmSource(options: FinalComparison, unchangedAt: Counters | undefined): Promise<void> {
   const { source, mirror, report, copyChanges } = options;
   for (let passes = 1; ; passes++) {
     const before = await source.counters();
@@ -58,7 +61,8 @@ async function confirmSource(options: FinalComparison): Promise<void> {
     let feedsSawAllChanges = false;
     const changeCount = await mirror.countChanges(async () => {
       feedsSawAllChanges = await copyChanges();
-      if (!feedsSawAllChanges) await mirror.runPass(source, { onProgress: progressReporter(options, 'checked') });
+      if (feedsSawAllChanges || (before && before.writes === unchangedAt?.writes)) return;
+      await mirror.runPass(source, { onProgress: progressReporter(options, 'checked') });
     });
     if (changeCount > 0) report.problems.add(`the source changed during the comparison, ${stillWritingAdvice}`);
     for (const address of source.primaries) await awaitPrimary(source, address, report);
