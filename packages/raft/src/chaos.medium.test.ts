@@ -36,7 +36,7 @@ class History implements StateMachine<number> {
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
     this.names = [];
     const parts: Uint8Array[] = [];
-    for await (const chunk of chunks) parts.push(chunk);
+    for await (const chunk of chunks) parts.push(Buffer.from(chunk));
     this.names = JSON.parse(Buffer.concat(parts).toString());
   }
 }

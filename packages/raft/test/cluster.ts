@@ -53,7 +53,7 @@ export class TextMap implements StateMachine<string | undefined> {
     const parts: Uint8Array[] = [];
     for await (const chunk of chunks) {
       await this.onRestoreChunk?.(chunk);
-      parts.push(chunk);
+      parts.push(Buffer.from(chunk));
     }
     this.values = new Map(JSON.parse(Buffer.concat(parts).toString()));
     this.restores++;

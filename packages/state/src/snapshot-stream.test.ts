@@ -4,8 +4,13 @@ import { concatBytes } from '@dcache/base';
 import fc from 'fast-check';
 import { readSnapshotStream, writeSnapshotStream } from './snapshot-stream.js';
 
+/** Overwrites each chunk after its iteration, as the reader of a snapshot file does. */
 async function* cut(bytes: Uint8Array, size: number): AsyncGenerator<Uint8Array> {
-  for (let at = 0; at < bytes.length; at += size) yield bytes.slice(at, at + size);
+  for (let at = 0; at < bytes.length; at += size) {
+    const chunk = bytes.slice(at, at + size);
+    yield chunk;
+    chunk.fill(0xaa);
+  }
 }
 
 async function read(stream: AsyncIterable<Uint8Array>): Promise<{ header: number[]; rest: number[] }> {

@@ -41,7 +41,7 @@ export async function readSnapshotStream(
       onRest(chunk);
       continue;
     }
-    parts.push(chunk);
+    parts.push(new Uint8Array(chunk));
     bufferedBytes += chunk.length;
     if (bufferedBytes < neededBytes) continue;
     const bytes = concatBytes(parts);

@@ -48,7 +48,7 @@ test('a reopened log has its entries, hard state, snapshot and identity (real fi
   const expected = [...entriesOf(1, 1, 150, 1000), ...entriesOf(2, 151, 300, 1000)];
   assert.deepEqual(allOf(second), expected.slice(second.firstIndex() - 1));
   const chunks = [];
-  for await (const chunk of (await second.openSnapshot())!.chunks()) chunks.push(chunk);
+  for await (const chunk of (await second.openSnapshot())!.chunks()) chunks.push(Buffer.from(chunk));
   assert.equal(Buffer.concat(chunks).toString(), 'state of 120');
   await second.close();
   assert.deepEqual(

@@ -360,7 +360,6 @@ export class DiskStorage implements LogStorage {
         else this.#entries.replay(record, segment, position);
         if (record.type === 'entry') this.#noteMembershipChange(record.entry);
       });
-      this.#entries.shrink();
     });
     const last = this.lastIndex();
     this.#writer.setRecoveredState({ index: last, term: this.term(last)! }, this.#hardState);

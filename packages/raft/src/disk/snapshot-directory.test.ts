@@ -145,7 +145,7 @@ test('a write of several mebibytes to a snapshot is read back unchanged', async 
   await file.write(state);
   await file.finish();
   const chunks: Uint8Array[] = [];
-  for await (const chunk of (await storage.openSnapshot())!.chunks()) chunks.push(chunk);
+  for await (const chunk of (await storage.openSnapshot())!.chunks()) chunks.push(Buffer.from(chunk));
   assert.ok(state.equals(Buffer.concat(chunks)));
   await storage.close();
 });

@@ -142,11 +142,6 @@ export class StoredEntries {
     }
   }
 
-  /** Evicts entries until the cache is within its limit. Call it only when no write is in progress. */
-  shrink(): void {
-    this.#evict(Number.POSITIVE_INFINITY);
-  }
-
   #replayEntry(entry: Entry, location: string): void {
     const { index, term } = entry;
     if (index > this.lastIndex + 1)
@@ -157,8 +152,8 @@ export class StoredEntries {
       return;
     }
     this.#locations.append(index, term, entryWeight(entry));
-    // A view would keep the whole segment in memory.
-    this.#addToCache([{ ...entry, data: new Uint8Array(entry.data) }]);
+    // The cache stays empty. Nearly all entries would leave it again before they are applied.
+    this.#cache.reset(index, term);
   }
 
   /** Reads from disk. Returns at least one entry. */

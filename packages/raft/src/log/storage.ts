@@ -81,7 +81,7 @@ export interface SnapshotFile {
 /** A complete snapshot. */
 export interface StoredSnapshot {
   readonly metadata: SnapshotMetadata;
-  /** Rejects with `corrupt` if a checksum is wrong. */
+  /** Rejects with `corrupt` if a checksum is wrong. Each chunk is valid only until the next iteration. */
   chunks(): AsyncIterable<Uint8Array>;
 }
 
