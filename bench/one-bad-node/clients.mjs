@@ -4,14 +4,16 @@ import { writeFileSync } from 'node:fs';
 import { Agent, request } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { eventually } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { proxyArguments } from '../../test/dist/integration/support/failover-recipes.js';
 import { ownLib } from '../aging/stores.mjs';
-import { openGrpcClients } from './grpc-clients.mjs';
+import { openBehindService, openGrpcClients } from './grpc-clients.mjs';
 
 const value = 'v'.repeat(500);
 const watcherCount = 6;
+const checkIntervalMs = 1_000;
 const timeouts = { socketTimeout: 1_500, connectTimeout: 500, sentinelCommandTimeout: 500 };
 const variants = Object.entries({ '': {}, '+timeouts': timeouts });
 const open = (options) => new Redis(options).on('error', () => {});
@@ -19,6 +21,12 @@ const open = (options) => new Redis(options).on('error', () => {});
 const proxyPorts = { balanced: 6000, service: 6001, http: 8080, haproxy: 8081, nginx: 8082, grpc: 8083 };
 
 export async function openClients(bench, addresses) {
+  const startMs = performance.now();
+  const stockClients = await openGrpcClients(addresses);
+  for (const program of ['haproxy', 'nginx'])
+    stockClients[`${program}+recipe`] = await openRecipe(bench, program, addresses);
+  // The results depend on the phase of the nodes' and HAProxy's checks, so the time to start those programs must not shift it.
+  await sleep(checkIntervalMs - ((performance.now() - startMs) % checkIntervalMs));
   const { Client } = await import(join(ownLib, 'client.js'));
   const client = new Client({ address: addresses.map((host) => `${host}:9200`) });
   await startProxy(bench, addresses);
@@ -32,9 +40,12 @@ export async function openClients(bench, addresses) {
       clients[`${name}${suffix}`] = sendThrough(pool);
     }
   }
-  for (const program of ['haproxy', 'nginx'])
-    clients[`${program}+recipe`] = await openRecipe(bench, program, addresses);
-  return { ...clients, http: sendHttp, ...(await openGrpcClients(addresses, proxyPorts.grpc)) };
+  return {
+    ...clients,
+    http: sendHttp,
+    'grpc-service': await openBehindService(addresses, proxyPorts.grpc),
+    ...stockClients,
+  };
 }
 
 /** Writes are increments of a new key, and fail if they are applied twice. */

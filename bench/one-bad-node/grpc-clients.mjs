@@ -11,21 +11,25 @@ const { Cache } = grpc.loadPackageDefinition(loadSync(pathOf('../../packages/pro
 const value = 'v'.repeat(500);
 const roundRobin = { 'grpc.service_config': JSON.stringify({ loadBalancingConfig: [{ round_robin: {} }] }) };
 
-/** `servicePort` leads to a ready node, like a Kubernetes Service. */
-export async function openGrpcClients(addresses, servicePort) {
+/** The clients that know each node's address. */
+export async function openGrpcClients(addresses) {
   const target = `ipv4:${addresses.map((host) => `${host}:9200`)}`;
-  const behindService = addresses.map(() => openGrpcJs(`127.0.0.1:${servicePort}`, {}));
-  // Connect one after the other, so that each node gets one connection.
-  for (const send of behindService) await send('first', false);
   const grpcio = openGrpcio(target);
   await grpcio('first', false);
-  let turn = 0;
   return {
     'grpc-js+recipe': openGrpcJs(target, grpcOptions()),
     'grpcio+recipe': grpcio,
-    'grpc-service': (key, isWrite) => behindService[turn++ % behindService.length](key, isWrite),
     'grpc-round-robin': openGrpcJs(target, roundRobin),
   };
+}
+
+/** `servicePort` leads to a ready node, like a Kubernetes Service. */
+export async function openBehindService(addresses, servicePort) {
+  const connections = addresses.map(() => openGrpcJs(`127.0.0.1:${servicePort}`, {}));
+  // Connect one after the other, so that each node gets one connection.
+  for (const send of connections) await send('first', false);
+  let turn = 0;
+  return (key, isWrite) => connections[turn++ % connections.length](key, isWrite);
 }
 
 function openGrpcJs(target, options) {
