@@ -9,6 +9,7 @@ import { closeAll, local, pair } from '#test/local.js';
 import { type Bus, busProtocol, spacesProtocol } from '../bus/bus.js';
 import { MemoryHub } from '../bus/memory-bus.js';
 import { type Cache, createCache } from '../cache.js';
+import { MessageType } from '../core/replication/message.js';
 import { topUpMs } from '../core/replication/top-up.js';
 import { evictionNames } from '../eviction/policies.js';
 import type { CacheOptions } from '../options.js';
@@ -171,11 +172,43 @@ test('the fetch for new limits continues with a larger peer after a small one ha
   assert.equal(cache.stats().keys, 300);
 });
 
+test('a small namespace is fetched from the peer that has opened it, after another peer had nothing new', async (context) => {
+  const [hub, clock] = [new MemoryHub(), new HandClock()];
+  const start = async (name: string): Promise<Cache> => {
+    const node = await createCache({ maxKeys: 3_000, eviction: 'lru', clock, bus: hub.bus(name) });
+    context.after(() => node.close({ timeout: 0 }));
+    await node.ready();
+    return node;
+  };
+  await start('a');
+  const owner = await start('b');
+  for (let i = 0; i < 25; i++) owner.namespace('tenant', { maxKeys: 100 }).set(`t${i}`, i);
+  // a keeps 10 of the tenant's keys. b keeps all, but has under 1% more keys than a in total.
+  for (let i = 0; i < 2_990; i++) owner.set(`k${i}`, i);
+  assert.ok(await owner.flush({ peers: true }));
+  const cache = await start('c');
+  await pass(clock, topUpMs + 1_000);
+  const tenant = cache.namespace('tenant', { maxKeys: 100 });
+  await cache.ready();
+  assert.equal(tenant.stats().keys, 25);
+});
+
+test('for its first 100 seconds, a node also fetches what a namespace has displaced', async (context) => {
+  const { cache, clock } = await joined(context, { maxKeys: 100 });
+  await pass(clock, 99_000);
+  cache.namespace('products', { maxKeys: 1_000 });
+  await cache.ready();
+  assert.deepEqual(keysOf(cache), [10, 30, 300]);
+});
+
 test('a node that has been running for long fetches only the namespace that it opens', async (context) => {
   const { old, cache, clock } = await joined(context, { maxKeys: 100 }, (node) => {
-    for (let i = 0; i < 100; i++) node.set(`k${i}`, i);
+    for (let i = 0; i < 101; i++) node.set(`k${i}`, i);
   });
-  await pass(clock, topUpMs + 1_000);
+  // A later transfer does not make the node new again.
+  await pass(clock, topUpMs / 2);
+  cache.namespace('other', { maxKeys: 10 });
+  await pass(clock, topUpMs / 2 + 1_000);
   for (let i = 0; i < 120; i++) old.namespace('tenant').set(`t${i}`, i);
   await old.flush({ peers: true });
   const records: number[] = [];
@@ -236,7 +269,7 @@ test('a full node evicts the oldest entries of a copied state or a file first', 
   const old = await createCache({ ...limits, clock, bus: hub.bus('old') });
   for (let i = 0; i < 100; i++) old.set(`page${i}`, i);
   clock.pass(1_000);
-  // The sessions take the slots of the oldest pages, so they are sent first.
+  // The sessions take the slots of the oldest pages.
   for (let i = 0; i < 20; i++) old.namespace('sessions').set(`s${i}`, i);
   const directory = await mkdtemp(join(tmpdir(), 'bcache-limits-'));
   context.after(() => rm(directory, { recursive: true }));
@@ -250,6 +283,76 @@ test('a full node evicts the oldest entries of a copied state or a file first', 
     for (let i = 0; i < 50; i++) cache.set(`later${i}`, i);
     assert.deepEqual(keysOf(cache), [80, 20, undefined]);
   }
+});
+
+test('a node that becomes full while it copies a state keeps the newest entries', async (context) => {
+  const { cache } = await joined(context, { maxKeys: 40 }, (node) => {
+    for (let i = 0; i < 100; i++) node.set(`k${i}`, 'first');
+    for (let i = 0; i < 30; i++) node.set(`k${i}`, 'second');
+  });
+  for (let i = 0; i < 30; i++) assert.equal(cache.get(`k${i}`), 'second');
+});
+
+test('a new node evicts the updates that arrive before or during its first transfer last', async (context) => {
+  for (const trigger of [MessageType.positions, MessageType.stateChunk]) {
+    const [hub, clock] = [new MemoryHub(), new HandClock()];
+    const oldBus = hub.bus('old');
+    const old = await createCache({ clock, bus: oldBus });
+    // The state has more chunks than are sent without a request.
+    for (let i = 0; i < 200; i++) old.set(`k${i}`, 'x'.repeat(5_000));
+    await old.flush();
+    const send = oldBus.send.bind(oldBus);
+    const { mock } = context.mock.method(oldBus, 'send', (...[to, bytes, ...rest]: Parameters<Bus['send']>) => {
+      send(to, bytes, ...rest);
+      if (bytes[0] !== trigger) return;
+      mock.restore();
+      queueMicrotask(() => void old.set('session', 1).flush());
+    });
+    const cache = await createCache({ maxKeys: 201, clock, bus: hub.bus('new') });
+    context.after(() => Promise.all([old, cache].map((node) => node.close({ timeout: 0 }))));
+    await cache.ready();
+    assert.equal(cache.stats().keys, 201);
+    for (let i = 0; i < 190; i++) cache.set(`later${i}`, i);
+    assert.equal(cache.has('session'), true);
+  }
+});
+
+test('a new node orders the state of a peer of 0.12.0 by age', async (context) => {
+  const prepare = (node: Cache): void => {
+    for (let i = 0; i < 512; i++) node.set(`k${i}`, i);
+    for (let i = 0; i < 100; i++) node.set(`k${i}`, 'newest');
+    // Free every slot that `slotsByAge` samples, so that the peer sends in the order of its slots, as 0.12.0 does.
+    for (let i = 0; i < 512; i += 2) node.delete(`k${i}`);
+    void node.flush();
+  };
+  const { cache } = await joined(context, { maxKeys: 256 }, prepare, spacesProtocol - 1);
+  for (let i = 0; i < 150; i++) cache.set(`later${i}`, i);
+  for (let i = 1; i < 100; i += 2) assert.equal(cache.get(`k${i}`), 'newest');
+});
+
+test('values that are fetched for new limits are evicted before the newer ones that the node had kept', async (context) => {
+  const { cache } = await joined(context, { maxKeys: 100 }, (node) => {
+    const spaces = ['shared', 'own'].map((name) => node.namespace(name, { maxKeys: 100 }));
+    for (let i = 0; i < 160; i++) for (const space of spaces) space.set(`k${i}`, i);
+  });
+  const spaces = [cache.namespace('shared'), cache.namespace('own', { maxKeys: 100 })];
+  await cache.ready();
+  assert.equal(cache.stats().keys, 200);
+  for (const space of spaces) {
+    for (let i = 0; i < 50; i++) space.set(`later${i}`, i);
+    for (let i = 130; i < 160; i++) assert.equal(space.get(`k${i}`), i);
+  }
+});
+
+test('a namespace that is fetched alone also evicts its oldest values first', async (context) => {
+  const { cache, clock } = await joined(context, { maxKeys: 40 }, (node) => {
+    for (let i = 0; i < 100; i++) node.namespace('own').set(`k${i}`, i);
+  });
+  await pass(clock, topUpMs + 1_000);
+  const own = cache.namespace('own', { maxKeys: 100 });
+  await cache.ready();
+  for (let i = 0; i < 50; i++) own.set(`later${i}`, i);
+  for (let i = 70; i < 100; i++) assert.equal(own.get(`k${i}`), i);
 });
 
 test("a reopened namespace keeps its limits, and counts a peer's writes against them", async () => {

@@ -71,15 +71,17 @@ export function refetchFrom(context: ReplicatorContext, peer: string, entries: r
 
 /**
  * Call this when a peer has served a refetch. No other peer need repeat it if that peer has dropped nothing. If under 1%
- * of its records were new, the peers hold much the same values, so only those with more keys are still asked.
+ * of its records were new, the peers hold much the same values, so only those with more keys are still asked. A namespace
+ * with under 1% of the keys does not show in those counts, and is cheap to request from every peer.
  */
 export function completeRefetch(context: ReplicatorContext, receiver: StateReceiver, isPartial: boolean): void {
   const { refetches, peerReports } = context;
   const { spaces, positions } = receiver.refetch!;
-  if (isPartial && receiver.keysGained >= receiver.records / 100) return;
   const keysOf = (peer: string): number | undefined => peerReports.get(peer)?.status?.keys;
+  const senderKeys = keysOf(receiver.from) ?? 0;
+  if (isPartial && (receiver.keysGained >= receiver.records / 100 || receiver.records < senderKeys / 100)) return;
   for (const [peer, other] of refetches) {
-    if (isPartial && isClearlyMore(keysOf(peer) ?? Infinity, keysOf(receiver.from) ?? 0)) continue;
+    if (isPartial && isClearlyMore(keysOf(peer) ?? Infinity, senderKeys)) continue;
     const isCovered = spaces === undefined || other.spaces?.every((name) => spaces.includes(name)) === true;
     // The requests that one change of limits has caused share their positions.
     if (isCovered && other.positions === positions) refetches.delete(peer);

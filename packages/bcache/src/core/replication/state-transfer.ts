@@ -145,6 +145,8 @@ export class StateReceiver {
   surplus = 0;
   /** Number of keys that a top-up has added, excluding keys that regular updates would have delivered anyway. */
   keysGained = 0;
+  /** The lowest stamp among the entries that this node had when the transfer began. */
+  oldestOwnStamp: number = Number.POSITIVE_INFINITY;
   /** The store that this state replaces. Undefined for a top-up or a file, which remove nothing. */
   #store: LocalStore | undefined;
   /** Whether hashed tombstones have arrived that this node has not compared with its values yet. */
@@ -189,7 +191,10 @@ export class StateReceiver {
     if (this.isTopUp) return;
     this.#store = store;
     this.#unseenSlots = new Uint8Array(entries.slots.highWater);
-    for (const slot of entries.all()) this.#unseenSlots[slot] = 1;
+    for (const slot of entries.all()) {
+      this.#unseenSlots[slot] = 1;
+      this.oldestOwnStamp = Math.min(this.oldestOwnStamp, entries.stampAt(slot));
+    }
   }
 
   /**
