@@ -109,5 +109,6 @@ test('role=write changes data, but neither flushes, administers nor sees other c
     ...['CONFIG SET notify-keyspace-events Ex', 'SENTINEL GET-MASTER-ADDR-BY-NAME mymaster', 'CLUSTER SLOTS'],
   ])
     assert.equal(refusal(line, 'write', false), undefined, line);
-  assert.match(refusal('EVAL s 0', 'write')!, /with --engine, scripts require role=admin/);
+  assert.match(refusal('EVAL s 0', 'write')!, /with --engine, this command requires role=admin/);
+  assert.equal(refusal('EVAL_RO s 0', 'write'), undefined);
 });
