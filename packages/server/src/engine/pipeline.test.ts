@@ -96,13 +96,27 @@ test('after a lost connection, nothing is repeated or sent behind a write that m
   assert.equal(sent(), 'r1 w1');
 });
 
-test('the source of a write script is sent only to a server that does not have it, and only once', async (t) => {
+test('a group sends the source of the write script once, and a single write only if the server needs it', async (t) => {
   const { server, pipeline } = await setUp(t, { isCluster: false });
+  const write = (key: string) => pipeline.runScript(writeScript, /* isRead */ false, [utf8(key)], []);
   const isLoaded = (): boolean => server.received.some((line) => line.startsWith('EVAL '));
   server.intercept = () => (isLoaded() ? undefined : new EngineError('NOSCRIPT no such script'));
-  await Promise.all(['a', 'b', 'c'].map((key) => pipeline.runScript(writeScript, /* isRead */ false, [utf8(key)], [])));
+  await write('a');
+  await Promise.all([pipeline.read(utf8('b'), ['GET', 'b']), write('b')]);
+  await Promise.all(['c', 'd', 'e'].map(write));
   assert.deepEqual(
-    server.received.slice(3).map((line) => line.replace(/ .* /s, ' ')),
-    ['EVALSHA a', 'EVAL a', 'EVALSHA b', 'EVALSHA c'],
+    server.received.map((line) => line.replace(/ .* /s, ' ')),
+    ['EVALSHA a', 'EVAL a', 'GET b', 'EVALSHA b', 'EVAL c', 'EVALSHA d', 'EVALSHA e'],
   );
+});
+
+test('no write fails if another node loads the write script in the middle of a group', async (t) => {
+  const { server, pipeline } = await setUp(t, { isCluster: false });
+  server.intercept = (line) =>
+    server.received.length === 1 && line.startsWith('EVALSHA ')
+      ? new EngineError('NOSCRIPT no such script')
+      : undefined;
+  const write = () => pipeline.runScript(writeScript, /* isRead */ false, [utf8('a')], []);
+  const statuses = (await Promise.allSettled([write(), write()])).map(({ status }) => status);
+  assert.deepEqual(statuses, ['fulfilled', 'fulfilled']);
 });
