@@ -89,6 +89,20 @@ test('the time that a read has spent on barriers counts towards its timeout', as
   assert.equal((read.error as DcacheError).code, 'no-leader');
 });
 
+test('a read whose barrier spans a pause of the process waits for the next election', async () => {
+  const { log, clock, router } = make();
+  log.lead(0);
+  log.barrierFailures.push(new NotAppendedError('the barrier has timed out'));
+  const read = watch(router.read(utf8('a')));
+  clock.pass(60_000);
+  await turns();
+  clock.pass(2_000);
+  await turns();
+  log.lead(self);
+  await turns();
+  assert.deepEqual([read.settled, read.error], [true, undefined]);
+});
+
 test('a request waits no longer than its client, is not sent after that, and frees its memory', async () => {
   const { log, clock, leaders, forwarder, router } = make();
   const deadlineMs = clock.monotonicMs() + 300;
