@@ -6,7 +6,7 @@ import { LocalOutage } from './local-outage.js';
 type Voter = 'leaderless' | 'serving' | 'stopped' | 'unreachable';
 
 /** Node 1 has no leader. The other voters have the IDs from 2. */
-function leaderless(others: Voter[], isLearner = false) {
+function leaderless(others: Voter[], isLearner = false, hasWitness = false) {
   const ids = others.map((_, at) => at + 2);
   const status = { id: 1, leader: undefined, confState: { voters: isLearner ? ids : [1, ...ids] } };
   const responds = (id: number): boolean => ['leaderless', 'serving'].includes(others[id - 2]!);
@@ -15,11 +15,12 @@ function leaderless(others: Voter[], isLearner = false) {
     health: { checkStuckAlone: () => false },
     survey: (asked) => new Map(asked.filter(responds).map((id) => [id, { hasLeader: others[id - 2] === 'serving' }])),
     probeHost: async (id) => others[id - 2] !== 'unreachable',
+    hasWitness,
   });
-  return async (): Promise<boolean> => {
-    outage.poll();
+  return async (seconds = 0): Promise<boolean> => {
+    outage.poll(seconds);
     await turn();
-    return outage.poll();
+    return outage.poll(seconds);
   };
 }
 
@@ -37,6 +38,18 @@ test('an outage is local if another voter has a leader, or a majority is behind 
     [[], false],
   ];
   for (const [others, isLocal] of cases) assert.equal(await leaderless(others)(), isLocal, others.join());
+});
+
+test('one of two voters that is cut off has a local outage once its partner must have won the vote of the backup', async () => {
+  const cases: [Voter[], hasWitness: boolean, seconds: number, isLocal: boolean][] = [
+    [['unreachable'], true, 7, true],
+    [['unreachable'], true, 6, false],
+    [['unreachable'], false, 7, false],
+    [['stopped'], true, 7, false],
+    [['unreachable', 'stopped'], true, 7, false],
+  ];
+  for (const [others, hasWitness, seconds, isLocal] of cases)
+    assert.equal(await leaderless(others, false, hasWitness)(seconds), isLocal, `${others} ${hasWitness} ${seconds}`);
 });
 
 test('a learner shares the outage of its voters, unless it is cut off from them', async () => {
