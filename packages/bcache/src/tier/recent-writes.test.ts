@@ -69,3 +69,38 @@ test("in invalidate mode, a node that has just written a key leaves another node
   assert.equal(await restarted.namespace('rows').async.get('k'), 'new');
   await closeAll([...caches, restarted]);
 });
+
+test("in invalidate mode, a write that has just ended does not make its node delete another node's value", async (context) => {
+  const [store, clock] = [new MapStore(), new HandClock()];
+  const caches = await pair<string>({ store, clock });
+  const [a, b] = caches.map((cache) => cache.namespace('rows', { mode: 'invalidate' }));
+  a!.set('k', 'old');
+  await caches[0].flush({ peers: true });
+  clock.pass(20);
+  // The new value reaches the store just after a has read the old one, if it does that.
+  let finishSlowWrite: (() => void) | undefined;
+  context.mock.method(store, 'set', (key: string, text: string) => {
+    return new Promise<void>((resolve) => {
+      finishSlowWrite = () => {
+        finishSlowWrite = undefined;
+        store.data.set(key, text);
+        resolve();
+      };
+    });
+  });
+  const get = context.mock.method(store, 'get', async (key: string) => {
+    const text = store.data.get(key);
+    finishSlowWrite?.();
+    return text;
+  });
+  b!.set('k', 'new');
+  const slowFlush = caches[1].flush();
+  await until('a has dropped its copy', () => !a!.has('k'));
+  await caches[0].flush();
+  finishSlowWrite?.();
+  await slowFlush;
+  get.mock.restore();
+  const { cache: restarted } = await local<string>({ store });
+  assert.equal(await restarted.namespace('rows').async.get('k'), 'new');
+  await closeAll([...caches, restarted]);
+});

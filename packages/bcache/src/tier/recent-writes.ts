@@ -1,4 +1,5 @@
 import { QueueMap } from '@dcache/base';
+import type { SpaceMode } from '../core/memory/space.js';
 import { msOf } from '../core/record/cluster-time.js';
 import { compareVersions, type Version } from '../core/record/version.js';
 
@@ -29,9 +30,11 @@ export class RecentWrites {
   }
 
   /** Whether this node may have overwritten another node's record with an older one. */
-  mayHaveOverwritten(storeKey: string, record: Version): boolean {
+  mayHaveOverwritten(storeKey: string, record: Version, mode: SpaceMode): boolean {
     const write = this.#writes.get(storeKey);
-    return write !== undefined && compareVersions(record, write) > 0 && mayPrecede(record, write.endedAtMs);
+    if (write === undefined || compareVersions(record, write) <= 0) return false;
+    // In `invalidate` mode, a needless repeat can delete the peer's new value, so the writes must really have overlapped.
+    return mode === 'invalidate' ? msOf(record.dot) <= write.endedAtMs : mayPrecede(record, write.endedAtMs);
   }
 }
 

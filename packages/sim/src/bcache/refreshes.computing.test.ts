@@ -12,7 +12,11 @@ test('after fills, forced refreshes, deletions and slow writes, no node and no s
 
 for (const [bug, right, wrong] of [
   ['a running write overwrites a newer one', 'compareVersions(record, pendingWrite.change) > 0', 'false'],
-  ['a finished write has overwritten a newer one', 'this.#recentWrites.mayHaveOverwritten(storeKey, record)', 'false'],
+  [
+    'a finished write has overwritten a newer one',
+    'this.#recentWrites.mayHaveOverwritten(storeKey, record, mode)',
+    'false',
+  ],
   ['a write of the invalidations overwrites a newer one', 'mayPrecede(change, this.#marksWrittenAtMs)', 'false'],
 ] as const)
   test(`the simulation finds a planted bug: ${bug}`, { skip: onlyInFullRun }, async () => {
