@@ -330,6 +330,18 @@ test('a new node orders the state of a peer of 0.12.0 by age', async (context) =
   for (let i = 1; i < 100; i += 2) assert.equal(cache.get(`k${i}`), 'newest');
 });
 
+test('with w-tinylfu, a key that is read once displaces an unread key that was copied from a peer of 0.12.0', async (context) => {
+  const value = 'x'.repeat(1_000);
+  const prepare = (node: Cache): void => {
+    for (let i = 0; i < 80; i++) node.set(`k${i}`, value);
+  };
+  // A size limit leaves the frequency sketch almost empty, so its estimates are exact.
+  const { cache } = await joined(context, { maxBytes: 90_000, eviction: 'w-tinylfu' }, prepare, spacesProtocol - 1);
+  for (let i = 0; i < 50; i++) cache.set(`later${i}`, value).get(`later${i}`);
+  assert.ok(cache.stats().evictions > 0);
+  assert.equal([...cache.keys()].filter((key) => key.startsWith('later')).length, 50);
+});
+
 test('values that are fetched for new limits are evicted before the newer ones that the node had kept', async (context) => {
   const { cache } = await joined(context, { maxKeys: 100 }, (node) => {
     const spaces = ['shared', 'own'].map((name) => node.namespace(name, { maxKeys: 100 }));

@@ -36,6 +36,7 @@ const warmAdmissionInterval = 128;
  * Management, Middleware 2018, §4.1)
  */
 export class TinyLfuPolicy implements Policy {
+  readonly countsUses = true;
   readonly #slots: Slots;
   readonly #maxCapacity: number;
   /**

@@ -3,6 +3,8 @@
 
 /** Decides which entry is evicted when the cache is full. It sees slots, not values. */
 export interface Policy {
+  /** Set if the policy ranks keys by their number of uses, and `inserted` counts as one. */
+  readonly countsUses?: boolean;
   /** Called when a new key is stored in `slot`. */
   inserted(slot: number): void;
   /** Called when the entry is read or overwritten. */
