@@ -62,3 +62,14 @@ test('the bus leaves a removed cluster node, also if it chose that node before t
   nodes = [node('b')];
   assert.equal(mayHaveMoved(), true);
 });
+
+test('the bus leaves a discovered cluster node once the client has listed it and then dropped it', async () => {
+  const node = (host: string): object => ({ options: { host } });
+  let nodes = [node('failed')];
+  const copy = { nodes: () => [node('a')], on() {}, async connect() {}, disconnect() {} };
+  const { mayHaveMoved } = await locatorOf({ nodes: () => nodes, duplicate: () => copy } as RedisBusClient)(1, signal);
+  nodes = [node('a')];
+  assert.equal(mayHaveMoved(), false);
+  nodes = [node('b')];
+  assert.equal(mayHaveMoved(), true);
+});

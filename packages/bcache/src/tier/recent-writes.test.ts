@@ -3,6 +3,8 @@ import { test } from 'node:test';
 import { HandClock, until } from '@dcache/testing';
 import { closeAll, local, pair } from '#test/local.js';
 import { MapStore } from '#test/map-store.js';
+import { stampOf } from '../core/record/cluster-time.js';
+import { RecentWrites } from './recent-writes.js';
 
 test("a slow write does not undo another node's later write or deletion", async (context) => {
   for (const later of ['new', undefined]) {
@@ -103,4 +105,15 @@ test("in invalidate mode, a write that has just ended does not make its node del
   const { cache: restarted } = await local<string>({ store });
   assert.equal(await restarted.namespace('rows').async.get('k'), 'new');
   await closeAll([...caches, restarted]);
+});
+
+test('only the last 10,000 written keys are remembered', () => {
+  const nowMs = Date.UTC(2027, 0);
+  const version = (ms: number) => ({ stamp: stampOf(ms), dot: stampOf(ms), origin: 'a' });
+  const writes = new RecentWrites();
+  for (let i = 0; i <= 10_000; i++) writes.add(`k${i}`, version(nowMs), nowMs + 2);
+  const atRisk = ['k0', 'k1', 'k10000'].filter((key) =>
+    writes.mayHaveOverwritten(key, version(nowMs + 1), 'replicate'),
+  );
+  assert.deepEqual(atRisk, ['k1', 'k10000']);
 });
