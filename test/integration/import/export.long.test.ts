@@ -71,8 +71,8 @@ test('an export copies all types, times, groups, functions and databases', { ski
   }
 });
 
-test('an export changes no unsuitable target, and needs no RESTORE', { skip: noRedis }, async (t) => {
-  const { url, target } = await managed(t, ['--databases', '2', '--rename-command', 'RESTORE', '']);
+test('an export changes no unsuitable target, and needs neither RESTORE nor GET', { skip: noRedis }, async (t) => {
+  const { url, target } = await managed(t, ['--databases', '2', ...without('RESTORE', 'GET')]);
   await source.pipeline().flushall().select(5).set('k', 'v').select(0).xadd('stream', '1-1', 'f', 'v').exec();
   await target.set('own', 'v');
   assert.match(await exportTo(url), /^4 .*the target has 1 key; use --replace/);

@@ -40,12 +40,13 @@ export async function findDifferences(target: Target, keys: readonly ExpectedKey
   const faults: (string | undefined)[] = [];
   for (const batch of splitIntoBatches(keys)) {
     const commands: RequestArguments[] = [];
-    for (const expected of batch) commands.push([readCommandOf(expected), expected.key], ['PEXPIRETIME', expected.key]);
+    for (const expected of batch)
+      commands.push([readCommandOf(target, expected), expected.key], ['PEXPIRETIME', expected.key]);
     const replies = await target.sendPipeline(batch[0]!.database, commands);
     for (const [at, expected] of batch.entries()) {
       const reply = replies[2 * at]!;
       // 1 is the reply to `EXISTS` for a large collection, which must now be read in pages.
-      const actual = reply === 1 ? await readLargeDigest(target, expected) : digestOf(reply, expected);
+      const actual = reply === 1 ? await readLargeDigest(target, expected) : digestOf(reply, target, expected);
       faults.push(differenceOf(expected, actual, Number(replies[2 * at + 1]), target));
     }
   }
@@ -87,9 +88,12 @@ export async function confirmTarget(target: Target, report: Report, repairedLoss
     report.problems.add(`${lossText(target.direction)}; repeat the ${target.direction.verb} with --replace`);
 }
 
-/** Chooses how to read a key. `GET` saves both sides the encoding and checksum of `DUMP`. */
-function readCommandOf({ digest }: ExpectedKey): 'GET' | 'DUMP' | 'EXISTS' {
-  if (digest.type === undefined) return digest.items > 0 ? 'GET' : 'DUMP';
+/**
+ * Chooses how to read a key. `GET` saves both sides the encoding and checksum of `DUMP`, but the target of an export
+ * does not have to allow it.
+ */
+function readCommandOf({ direction }: Target, { digest }: ExpectedKey): 'GET' | 'DUMP' | 'EXISTS' {
+  if (digest.type === undefined) return digest.items > 0 && direction.verb === 'import' ? 'GET' : 'DUMP';
   return digest.bytes > largeBytes ? 'EXISTS' : 'DUMP';
 }
 
@@ -131,12 +135,12 @@ async function readLargeDigest(
 }
 
 /** Computes the digest of a reply to `GET` or `DUMP`. A missing key, or one of another type, gives an empty digest. */
-function digestOf(reply: ServerReply, expected: ExpectedKey): Digest | Error | ServerError {
+function digestOf(reply: ServerReply, target: Target, expected: ExpectedKey): Digest | Error | ServerError {
   const digest = new Digest(expected.digest.horizonMs);
   if (reply instanceof ServerError) return reply.message.startsWith('WRONGTYPE') ? digest : reply;
   if (!(reply instanceof Uint8Array)) return digest;
   try {
-    if (readCommandOf(expected) === 'GET') digest.add({ value: reply });
+    if (readCommandOf(target, expected) === 'GET') digest.add({ value: reply });
     else if (!visitDump(reply, (part) => digest.add(part))) return new Error('checksum mismatch');
     return digest;
   } catch (error) {
