@@ -200,9 +200,10 @@ describe('an import', { skip: noRedis }, () => {
     await theirs.set('watched', '1');
     for (const isWriting of [false, true]) {
       let readCount = 0;
+      let writeCount = 0;
       link.onRequest = async (text) => {
         if (/DUMP\r\n\$7\r\nwatched/.test(text)) readCount++;
-        else if (isWriting && readCount === 2) await theirs.set('watched', '2');
+        else if (isWriting && readCount === 2 && writeCount++ === 0) await theirs.set('watched', '2');
         return 'pass' as const;
       };
       const text = await ends(start(t, `redis://${link.address}`, '--replace'), isWriting ? 7 : 0);

@@ -18,3 +18,13 @@ test('draining yields each entry once and empties the store, also after a change
       assert.equal(store.stats().entries, 0);
     }
 });
+
+test('draining releases memory before it ends', () => {
+  const count = 8_000;
+  const store = new Store({ maxBytes: 2 ** 24, segmentBytes: 2 ** 16 });
+  for (let i = 0; i < count; i++) store.set(utf8(`key ${i}`), new Uint8Array(1_000), { revision: i + 1 });
+  const fullBytes = store.stats().allocatedBytes;
+  let lastBytes = fullBytes;
+  for (const { revision } of store.drain()) if (revision === count) lastBytes = store.stats().allocatedBytes;
+  assert.ok(lastBytes < fullBytes / 2, `${lastBytes} of ${fullBytes} bytes are left`);
+});

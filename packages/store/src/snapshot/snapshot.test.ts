@@ -126,6 +126,20 @@ test('a snapshot with a changed bit or a missing end is refused, and the store i
   assert.equal(store.stateHash(), before);
 });
 
+test('a restore keeps no reference to its input, which the reader of a file overwrites', () => {
+  const store = filled(300);
+  store.set(utf8('large'), new Uint8Array(90_000).fill(5), { revision: 301 });
+  const copy = new Store();
+  const restorer = copy.restore();
+  for (const chunk of store.snapshot().chunks()) {
+    const input = Buffer.from(chunk);
+    restorer.write(input);
+    input.fill(0xaa);
+  }
+  restorer.finish();
+  assert.equal(copy.stateHash(), store.stateHash());
+});
+
 test('frames with valid checksums and invalid content are refused: random payloads, kinds and orders', () => {
   const frames: [FrameKind, Uint8Array][] = [];
   let kind: FrameKind = FrameKind.header;
