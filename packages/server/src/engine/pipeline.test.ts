@@ -5,7 +5,7 @@ import type { DcacheError } from '@dcache/protocol/commands';
 import { turn } from '@dcache/testing';
 import { FakeEngine } from '#test/fake-engine.js';
 import { EnginePipeline } from './pipeline.js';
-import { writeScript } from './scripts.js';
+import { readScript, writeScript } from './scripts.js';
 import { EngineError } from './wire/reply.js';
 
 async function setUp(t: TestContext, { isCluster = true } = {}) {
@@ -103,10 +103,11 @@ test('a group sends the source of the write script once, and a single write only
   server.intercept = () => (isLoaded() ? undefined : new EngineError('NOSCRIPT no such script'));
   await write('a');
   await Promise.all([pipeline.read(utf8('b'), ['GET', 'b']), write('b')]);
-  await Promise.all(['c', 'd', 'e'].map(write));
+  const read = pipeline.runScript(readScript, /* isRead */ true, [utf8('c')], []);
+  await Promise.all([read, write('d'), write('e')]);
   assert.deepEqual(
-    server.received.map((line) => line.replace(/ .* /s, ' ')),
-    ['EVALSHA a', 'EVAL a', 'GET b', 'EVALSHA b', 'EVAL c', 'EVALSHA d', 'EVALSHA e'],
+    server.received.map((line) => line.replace(/ .* (?=1 )/s, ' ')),
+    ['EVALSHA 1 a', 'EVAL 1 a', 'GET b', 'EVALSHA 1 b', 'EVAL 1 c', 'EVAL 1 d', 'EVALSHA 1 e'],
   );
 });
 
