@@ -268,8 +268,13 @@ for (const [kind, skip] of [
       await assert.rejects(app.multi().flushdb().exec(), /EXECABORT/);
       for (const command of ["'flushall'", "'FLUSHDB'", "'swapdb', 0, 1"])
         await assert.rejects(app.eval(`return redis.call(${command})`, 0), /can't run this command|NOPERM/);
-      assert.equal(await app.eval_ro("return redis.call('get', KEYS[1])", 1, 'app:1'), 'kept');
-      await assert.rejects(app.eval_ro("return redis.call('flushall')", 0), /read-only scripts|can't run this command/);
+      const read = app.eval_ro("return redis.call('get', KEYS[1])", 1, 'app:1');
+      if (hasEngine) await assert.rejects(read, /scripts require role=admin/);
+      else assert.equal(await read, 'kept');
+      await assert.rejects(
+        app.eval_ro("return redis.call('flushall')", 0),
+        /can't run this command|read-only scripts|NOPERM/,
+      );
       await assert.rejects(app.call('\0EVAL', 'return 1', 0), /unknown command/);
       if (!hasEngine) {
         await admin.function(

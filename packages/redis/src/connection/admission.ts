@@ -108,9 +108,9 @@ export function admitCommand(command: RespCommand | undefined, args: Arguments, 
     );
   if (permission !== 'none' && !allows(access, permission))
     throw new RespError(`NOPERM this user has no permissions to run the '${nameInError(command, args)}' command`);
-  if (access === 'write' && command.runsScript && command.kind !== 'read' && client.server.engine)
+  if (command.runsScript && client.server.engine && access !== 'admin')
     throw new RespError(
-      'NOPERM with --engine, this command requires role=admin, because the engine lets scripts flush a database',
+      'NOPERM with --engine, scripts require role=admin, because they run with all permissions of the engine user',
     );
   // A replica sends REPLCONF every second, after the SYNC that was logged.
   if (permission === 'admin' && command.name !== 'replconf')

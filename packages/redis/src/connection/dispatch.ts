@@ -67,7 +67,7 @@ export function dispatch(
     // A standby cannot deliver messages, so report zero receivers.
     if (isEmbeddedStandby(server) && isPublish(definition)) return 0;
     storedArgs = prefixedArgs ?? withStoredKeys(definition, args, database);
-    if (definition.runsScript && client.access === 'write' && !server.engine) storedArgs = markAsFromWriter(storedArgs);
+    if (definition.runsScript && client.access === 'write') storedArgs = markAsFromWriter(storedArgs);
     if (refusal !== 'none' && isRefused(definition, args, client, refusal)) throw pipelineFailedError();
   } catch (error) {
     throw failTransaction(client, command, error);
