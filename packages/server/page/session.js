@@ -4,14 +4,19 @@ import { byId, setText } from './dom.js';
 /** Request timeout, after which the page shows that the node is not responding. */
 const timeoutMs = 4_000;
 const storageKey = 'dcache-token';
+const tokenFragment = '#token=';
 /** `fetch` throws for most other characters, and no token contains any. */
 const tokenPattern = /^[!-~]+$/;
 
 // `dcache-client ui` passes an embedded node's generated password in the fragment.
-if (location.hash.startsWith('#token=')) {
-  sessionStorage.setItem(storageKey, location.hash.slice('#token='.length));
+if (location.hash.startsWith(tokenFragment)) {
+  sessionStorage.setItem(storageKey, location.hash.slice(tokenFragment.length));
   history.replaceState(null, '', location.pathname);
 }
+// In a tab that already shows the page, that link changes only the fragment.
+addEventListener('hashchange', () => {
+  if (location.hash.startsWith(tokenFragment)) location.reload();
+});
 
 export const hasToken = () => sessionStorage.getItem(storageKey) !== null;
 

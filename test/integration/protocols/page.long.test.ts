@@ -443,6 +443,10 @@ test('the page of a node with tokens is locked until a valid token is entered, a
   await page.goBack();
   await page.click('#sign-out');
   await state('Locked');
+  const url = page.url();
+  await page.evaluate(`location.hash = 'token=may-read-and-write-1'`);
+  await page.getByText('line-1 (admin)').waitFor();
+  assert.equal(page.url(), url, 'the link of dcache-client ui signs in, and its token leaves the address');
 });
 
 test('the page shows the age of the backup, and why it fails', { skip, timeout: 120_000 }, async (context) => {
