@@ -53,6 +53,15 @@ export class TestCa {
     return { cert, key };
   }
 
+  /** Returns the path of an expired certificate with this CA's name and key, as is left over after a renewal. */
+  expiredCopy(): string {
+    const base = join(this.#folder, `${this.#name}-expired`);
+    openssl('req', '-new', '-key', this.#key, '-subj', `/CN=${this.#name}`, '-out', `${base}.csr`);
+    writeFileSync(`${base}.ext`, 'basicConstraints=CA:TRUE\n');
+    this.#signExpired(base);
+    return `${base}.pem`;
+  }
+
   /** Only `openssl ca` takes dates in all versions. */
   #signExpired(base: string): void {
     const path = base.replaceAll('\\', '/');

@@ -28,7 +28,11 @@ export function expiryOfChain(file: CertificateFile, authorities: readonly Certi
   const [own, ...chain] = file.certificates as [X509Certificate, ...X509Certificate[]];
   // The chain of a public CA may end with an outdated copy of a root that clients trust directly.
   const publicRoots = chain.length > 1 ? rootCertificates.map((text) => new X509Certificate(text)) : [];
-  const issuers = [...chain, ...authorities.flatMap(({ certificates }) => certificates), ...publicRoots];
+  // Clients use their own copy of a root. If the chain's copy expired before `own` was issued, the CA has been renewed.
+  const isOutdatedRoot = (certificate: X509Certificate): boolean =>
+    certificate.checkIssued(certificate) && Date.parse(certificate.validTo) < Date.parse(own.validFrom);
+  const currentChain = chain.filter((certificate) => !isOutdatedRoot(certificate));
+  const issuers = [...currentChain, ...authorities.flatMap(({ certificates }) => certificates), ...publicRoots];
   const path = new Set([own]);
   // The loop also visits the issuers that it adds. It ends at a root, which is its own issuer.
   for (const certificate of path) {

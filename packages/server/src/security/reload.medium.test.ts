@@ -7,6 +7,7 @@ import { silentLogger } from '@dcache/base';
 import { type Certificate, HandClock, TestCa, temporaryDirectory } from '@dcache/testing';
 import { resolveOptions } from '../settings/options.js';
 import { Security } from './security.js';
+import { Tls } from './tls.js';
 
 const skip = spawnSync('openssl', ['version']).error ? 'openssl is not on the PATH' : false;
 const hourMs = 3_600_000;
@@ -162,4 +163,18 @@ test('a certificate expires with its CA', { skip }, () => {
   pass(95.5 * dayMs);
   assert.equal(security.health.warnings.length, 1);
   assert.match(security.health.warnings[0]!, /CN=current .* expires within 5 days/);
+});
+
+test('a root in the chain file counts, unless it had expired when the certificate was issued', { skip }, () => {
+  const directory = temporaryDirectory('dcache-chain-');
+  const ca = new TestCa(directory, 'root', 100);
+  const { cert, key } = ca.issue('node1', 365);
+  const daysLeftWith = (root: Buffer): number => {
+    const chain = join(directory, 'chain');
+    writeFileSync(chain, `${readFileSync(cert)}${root}`);
+    const [expiry] = new Tls({ serverCert: chain, serverKey: key }, 'node1', Date.now()).expiries;
+    return Math.round((expiry!.expiresAtMs - Date.now()) / dayMs);
+  };
+  assert.equal(daysLeftWith(readFileSync(ca.cert)), 100);
+  assert.equal(daysLeftWith(readFileSync(ca.expiredCopy())), 365);
 });
