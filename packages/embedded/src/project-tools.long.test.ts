@@ -50,17 +50,20 @@ test("git sees only the user's files, and a restart changes no file that a watch
   }
 });
 
-test("the user's own .gitignore stays unchanged, and git still sees neither data nor password", { skip }, async () => {
-  const { cwd, dataDir, visibleFiles, run } = createProject({ '.gitignore': '' });
-  // The node's own file is empty too, as after a power failure.
-  mkdirSync(join(dataDir, 'raft'));
-  writeFileSync(join(dataDir, 'raft', '.gitignore'), '');
-  await run((password) => {
-    for (const name of visibleFiles())
-      assert.doesNotMatch(readFileSync(join(cwd, name), 'latin1'), new RegExp(`private value|${password}`), name);
+for (const text of ['*.csv\n', ''])
+  test(`the user's ${text ? 'own' : 'empty'} .gitignore stays unchanged, and git sees neither data nor password`, {
+    skip,
+  }, async () => {
+    const { cwd, dataDir, visibleFiles, run } = createProject({ '.gitignore': text });
+    // The node's own file is empty too, as after a power failure.
+    mkdirSync(join(dataDir, 'raft'));
+    writeFileSync(join(dataDir, 'raft', '.gitignore'), '');
+    await run((password) => {
+      for (const name of visibleFiles())
+        assert.doesNotMatch(readFileSync(join(cwd, name), 'latin1'), new RegExp(`private value|${password}`), name);
+    });
+    assert.equal(readFileSync(join(dataDir, '.gitignore'), 'utf8'), text);
   });
-  assert.equal(readFileSync(join(dataDir, '.gitignore'), 'utf8'), '');
-});
 
 test('the files of earlier versions are hidden and renamed', { skip }, async () => {
   const { dataDir, visibleFiles, run } = createProject({ 'down-nodes.json': '{}' });
