@@ -65,7 +65,7 @@ test('a read-only token cannot change values, other clients, or the state of nod
 
 test('a read-only token can run all commands that only read or change its own connection', () => {
   for (const line of [
-    ...['GET k', 'MGET a b', 'SCAN 0', 'TTL k', 'SCRIPT LOAD s', 'SCRIPT EXISTS s', 'FUNCTION LIST'],
+    ...['GET k', 'MGET a b', 'SCAN 0', 'TTL k', 'SCRIPT EXISTS s', 'FUNCTION LIST'],
     ...['SUBSCRIBE c', 'PUBSUB CHANNELS', 'CLIENT ID', 'CLIENT TRACKING ON', 'CLIENT SETNAME n', 'CONFIG GET *'],
     ...['MULTI', 'EXEC', 'WATCH k', 'INFO', 'MEMORY USAGE k', 'OBJECT ENCODING k', 'SLOWLOG GET', 'PING', 'COMMAND'],
     ...['SCRIPT DEBUG YES', 'LATENCY DOCTOR'],
@@ -112,4 +112,12 @@ test('role=write changes data, but neither flushes, administers nor sees other c
   for (const command of ['EVAL', 'EVAL_RO', 'EVALSHA_RO', 'FCALL_RO'])
     for (const role of command === 'EVAL' ? (['write'] as const) : (['write', 'read'] as const))
       assert.match(refusal(`${command} s 0`, role)!, /with --engine, scripts require role=admin/);
+});
+
+test('only an administrator can load a script into an engine, but any client can load one into a node', () => {
+  for (const role of ['read', 'write'] as const) {
+    assert.match(refusal('SCRIPT load s', role)!, /with --engine, scripts require role=admin/);
+    assert.equal(refusal('SCRIPT LOAD s', role, false), undefined);
+  }
+  assert.equal(refusal('SCRIPT LOAD s', 'admin'), undefined);
 });

@@ -50,6 +50,11 @@ function describeAction(command: RespCommand, args: Arguments): string {
   return name === 'config|set' && args[2] ? `${name} ${textOf(args[2].subarray(0, maxQuotedLength))}` : name;
 }
 
+/** Loading counts because an engine never evicts a loaded script, and evicts keys to make room for it. */
+function runsOrLoadsScript(command: RespCommand, args: Arguments): boolean {
+  return command.runsScript || (command.name === 'script' && fullName(command, args) === 'script|load');
+}
+
 /** Whether a command needs a loaded cache. Includes PING, which clients and health checks use to test readiness. */
 function needsData({ kind, group, name }: RespCommand): boolean {
   return kind !== 'session' || group === 'scripting' || name === 'ping';
@@ -108,7 +113,7 @@ export function admitCommand(command: RespCommand | undefined, args: Arguments, 
     );
   if (permission !== 'none' && !allows(access, permission))
     throw new RespError(`NOPERM this user has no permissions to run the '${nameInError(command, args)}' command`);
-  if (command.runsScript && client.server.engine && access !== 'admin')
+  if (client.server.engine && access !== 'admin' && runsOrLoadsScript(command, args))
     throw new RespError(
       'NOPERM with --engine, scripts require role=admin, because they run with all permissions of the engine user',
     );
