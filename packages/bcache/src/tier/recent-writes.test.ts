@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { HandClock, until } from '@dcache/testing';
 import { closeAll, local, pair } from '#test/local.js';
 import { MapStore } from '#test/map-store.js';
+import type { SpaceMode } from '../core/memory/space.js';
 import { stampOf } from '../core/record/cluster-time.js';
 import { RecentWrites } from './recent-writes.js';
 
@@ -116,4 +117,28 @@ test('only the last 10,000 written keys are remembered', () => {
     writes.mayHaveOverwritten(key, version(nowMs + 1), 'replicate'),
   );
   assert.deepEqual(atRisk, ['k1', 'k10000']);
+});
+
+test('a record that was issued shortly after a write has ended is repeated, except in invalidate mode', () => {
+  const versionAt = (ms: number) => ({ stamp: stampOf(ms), dot: stampOf(ms), origin: 'a' });
+  const startMs = 1.8e12;
+  const writes = new RecentWrites();
+  writes.add('k', versionAt(startMs), startMs + 10);
+  const repeatsOf = (mode: SpaceMode) =>
+    [10, 11, 60, 61].filter((ms) => writes.mayHaveOverwritten('k', versionAt(startMs + ms), mode));
+  assert.deepEqual(repeatsOf('replicate'), [10, 11, 60]);
+  assert.deepEqual(repeatsOf('invalidate'), [10]);
+});
+
+test("a node does not write a counter again because of another node's increment", async (context) => {
+  const store = new MapStore();
+  const [a, b] = await pair<number>({ store, clock: new HandClock() });
+  const set = context.mock.method(store, 'set');
+  for (const node of [a, b]) {
+    node.increment('k');
+    await node.flush({ peers: true });
+  }
+  await a.flush();
+  assert.deepEqual([a.get('k'), set.mock.callCount()], [2, 2]);
+  await closeAll([a, b]);
 });
