@@ -54,11 +54,11 @@ export class TestCa {
   }
 
   /** Returns the path of an expired certificate with this CA's name and key, as is left over after a renewal. */
-  expiredCopy(): string {
+  expiredCopy(issuer: TestCa = this): string {
     const base = join(this.#folder, `${this.#name}-expired`);
     openssl('req', '-new', '-key', this.#key, '-subj', `/CN=${this.#name}`, '-out', `${base}.csr`);
     writeFileSync(`${base}.ext`, 'basicConstraints=CA:TRUE\n');
-    this.#signExpired(base);
+    issuer.#signExpired(base);
     return `${base}.pem`;
   }
 

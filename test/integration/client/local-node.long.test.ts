@@ -10,7 +10,7 @@ import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { silentLogger } from '@dcache/base';
 import { registerNode } from '@dcache/base/local-nodes';
-import { onlyInFullRun } from '@dcache/testing';
+import { freePort, onlyInFullRun } from '@dcache/testing';
 import { type EmbeddedOptions, type EmbeddedRedis, embedRedis } from 'dcache/embedded';
 import { Redis } from 'ioredis';
 import { clientBin, run } from '../support/harness.js';
@@ -73,7 +73,7 @@ test('the client finds a generated password, and a secret in .env', async (t) =>
   assert.match(await client('--data-dir other status', noSecret), /^0 /);
 });
 
-test('with --addr, the client does not query the nodes of other applications, which may be suspended', async (t) => {
+test('with --addr, the client ignores a crashed node, and does not query others, which may be suspended', async (t) => {
   const { start, client } = application(t);
   const { port } = await start({ secret: undefined });
   let queryCount = 0;
@@ -87,6 +87,10 @@ test('with --addr, the client does not query the nodes of other applications, wh
   const entry = { pid: process.pid, address: '127.0.0.1:1', cwd: '', dataDir: undefined, backup: undefined };
   const path = await registerNode({ ...entry, questions, proofs: [] });
   t.after(() => rmSync(path!));
+  // This node had the same address. Process 1 is always running, and its entry is listed first.
+  const crashed = { pid: 1, address: `127.0.0.1:${port}`, questions: { port: await freePort(), key: 'key' } };
+  const stalePath = await registerNode({ ...entry, ...crashed, proofs: [] });
+  t.after(() => rmSync(stalePath!));
   assert.equal(await client(`--addr localhost:${port} set key value`, { DCACHE_SECRET: '' }), '0 ');
   assert.equal(queryCount, 0);
 });

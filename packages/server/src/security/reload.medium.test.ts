@@ -177,4 +177,6 @@ test('a root in the chain file counts, unless it had expired when the certificat
   };
   assert.equal(daysLeftWith(readFileSync(ca.cert)), 100);
   assert.equal(daysLeftWith(readFileSync(ca.expiredCopy())), 365);
+  const intermediate = ca.expiredCopy(new TestCa(directory, 'parent'));
+  assert.ok(daysLeftWith(readFileSync(intermediate)) < 0, 'clients need an intermediate CA from the chain');
 });
