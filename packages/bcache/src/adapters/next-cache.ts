@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { Namespace } from '../api/namespace.js';
 import { type Duration, exactMs } from '../arguments/duration.js';
-import { createCache } from '../cache.js';
+import { type Cache, createCache } from '../cache.js';
 import { networkOptionNames } from '../net/options.js';
 import type { CacheOptions } from '../options.js';
 import { NextTags } from './next-tags.js';
@@ -56,8 +56,13 @@ function isCache(source: NextCacheSource): source is Namespace<unknown> {
   return 'namespace' in source && typeof source.namespace === 'function';
 }
 
-async function adopt(cache: Namespace<unknown>): Promise<NextCache> {
-  return { cache, tags: new NextTags(cache), synced: Promise.resolve() };
+/** Opens the tags before it waits for `root`, because their limit can make the node fetch them from its peers again. */
+async function adopt(
+  cache: Namespace<unknown>,
+  root: Namespace<unknown> & Partial<Pick<Cache, 'ready'>> = cache,
+): Promise<NextCache> {
+  const tags = new NextTags(cache);
+  return { cache, tags, synced: root.ready?.({ timeout: '5s' }).catch(() => {}) ?? Promise.resolve() };
 }
 
 /** Returns this process's cache with equal options, opening it if necessary. */
@@ -82,8 +87,7 @@ function findOrOpen(options: CacheOptions): Promise<NextCache> {
 async function open(source: CacheOptions): Promise<NextCache> {
   const localOptions = Object.entries(source).filter(([name]) => !(name in networkOptionNames || name === 'bus'));
   const root = await createCache(isNextWorker() ? Object.fromEntries(localOptions) : source);
-  const cache = root.namespace('next');
-  return { cache, tags: new NextTags(cache), synced: root.ready({ timeout: '5s' }).catch(() => {}) };
+  return adopt(root.namespace('next'), root);
 }
 
 /**

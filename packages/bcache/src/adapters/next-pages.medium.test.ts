@@ -5,6 +5,7 @@ import { mkdirSync, mkdtempSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { mock, test } from 'node:test';
 import { HandClock, temporaryDirectory } from '@dcache/testing';
+import { MemoryHub } from '../bus/memory-bus.js';
 import { type Cache, createCache } from '../cache.js';
 import { type NextIsrCacheHandler, nextCacheHandler, nextIsrCacheHandler } from './next.js';
 import { NextBuild } from './next-build.js';
@@ -62,6 +63,19 @@ test('a revalidation outlasts evictions, new file times and a flood of tags, but
   await handler.revalidateTag(Array.from({ length: 51_000 }, (_, i) => `tag${i}`));
   assert.equal(await html(handler), undefined);
   assert.equal(await html(serve(cache, build('b', later))), 'prerendered');
+});
+
+test('a new server with an existing cache does not serve a revalidated prerendered page', async () => {
+  const hub = new MemoryHub();
+  const options = { maxKeys: 10, clock: new HandClock() };
+  const old = await createCache({ ...options, bus: hub.bus('old') });
+  const handler = serve(old, build('a'));
+  assert.equal(await html(handler), 'prerendered');
+  await handler.revalidateTag(['tag', ...Array.from({ length: 50 }, (_, i) => `tag${i}`)]);
+  const cache = await createCache({ ...options, bus: hub.bus('new') });
+  await cache.ready();
+  assert.equal(await html(serve(cache, build('a'))), undefined);
+  await Promise.all([old, cache].map((node) => node.close({ timeout: 0 })));
 });
 
 test('the pages of a retired build expire, while pages in use stay', async () => {
