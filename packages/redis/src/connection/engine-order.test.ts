@@ -144,16 +144,21 @@ test('XREAD runs alone only if it can block', async () => {
   assert.deepEqual(sent, ['XREAD STREAMS a 0', 'XREAD STREAMS b 0']);
 });
 
-test('a transaction joins its neighbors only without shards, and no write overtakes one that has failed', async () => {
-  const lines = ['INCR a', 'MULTI', 'INCR b', 'EXEC'];
-  const sharded = setUp({ isCluster: true });
-  await sharded.connect().send(...lines);
-  assert.deepEqual(sharded.sent, ['INCR a']);
+test('pipelined transactions and XREADGROUP run one at a time, so that their replies fit in memory', async () => {
+  for (const lines of [['MULTI', 'LPOP a 1000', 'EXEC'], ['XREADGROUP GROUP g c STREAMS a >']]) {
+    const { sent, connect, reply } = setUp({ isCluster: false });
+    await connect().send(...lines, ...lines);
+    assert.equal(sent.length, 1);
+    await reply(sent[0]!);
+    assert.equal(sent.length, 2);
+  }
+});
+
+test('no write overtakes a transaction that has failed', async () => {
   const { sent, connect, reply } = setUp({ isCluster: false });
   const client = connect();
-  await client.send(...lines);
+  await client.send('INCR a', 'MULTI', 'INCR b', 'EXEC');
   await client.send('INCR c');
-  assert.deepEqual(sent, ['INCR a', 'MULTI INCR b']);
   await reply('INCR a');
   await reply('MULTI INCR b', new DcacheError('no-leader', 'the engine is down'));
   assert.deepEqual([sent.length, client.replies()], [2, ':1 +OK +QUEUED -CLUSTERDOWN -CLUSTERDOWN']);

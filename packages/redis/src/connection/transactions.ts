@@ -67,15 +67,9 @@ function sessionRunner(client: RespClient): (command: SessionCommand, args: Argu
 }
 
 /** Whether EXEC can be queued as an ordinary step, because it has no work to do after that step. */
-export function canQueueExec({ transaction, watched, server }: RespClient): boolean {
-  if (!transaction || transaction.isBroken || server.monitors.isOn) return false;
-  // On a sharded engine, a transaction waits for the earlier commands on all shards. Watched keys need another connection.
-  if (server.engine)
-    return (
-      !server.engine.isCluster &&
-      watched.size === 0 &&
-      transaction.queue.every(({ command }) => command.kind !== 'session')
-    );
+export function canQueueExec({ transaction, server }: RespClient): boolean {
+  // On an engine, a transaction runs alone. Its reply can be large, and cannot be fetched again if memory runs out.
+  if (!transaction || transaction.isBroken || server.engine || server.monitors.isOn) return false;
   return transaction.queue.every(({ command, args }) => command.kind !== 'session' || isMarkedForLeader(command, args));
 }
 
@@ -83,13 +77,7 @@ export function canQueueExec({ transaction, watched, server }: RespClient): bool
 export function transactionStep(command: RespCommand, owner: StepOwner): Step {
   const { client } = owner;
   const step = new Step(owner, command, [], client.database, client.server.tracking.createKeyTracker(client));
-  const { engine } = client.server;
-  const [queue, checks] = takeTransaction(client);
-  if (!engine) return prepareTransaction(step, queue, checks);
-  const isRead = queue.every((member) => member.command.kind === 'read');
-  step.kind = 'engine';
-  step.run = () => runOnEngine(client, step.openReplyMemory(), isRead, () => engine.transact(queue, checks, client));
-  return step;
+  return prepareTransaction(step, ...takeTransaction(client));
 }
 
 /** Removes and returns the client's queued commands and watches. Throws a `RespError` if EXEC must fail. */
