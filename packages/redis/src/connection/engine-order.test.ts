@@ -140,7 +140,7 @@ test('consecutive messages are sent together, after the writes before them', asy
 
 test('XREAD runs alone only if it can block', async () => {
   const { sent, connect } = setUp({ isCluster: false });
-  await connect().send('XREAD STREAMS a 0', 'XREAD STREAMS b 0', 'XREAD BLOCK 0 STREAMS c 0');
+  await connect().send('XREAD STREAMS a 0', 'XREAD STREAMS b 0', 'xread block 0 streams c 0');
   assert.deepEqual(sent, ['XREAD STREAMS a 0', 'XREAD STREAMS b 0']);
 });
 

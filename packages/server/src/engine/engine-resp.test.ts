@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
-import { defaultLimits } from '@dcache/protocol/commands';
+import { ConditionType, defaultLimits, nullArray } from '@dcache/protocol/commands';
 import { commands, type EngineUser, type QueuedCommand } from '@dcache/redis';
 import { FakeEngine, runLine } from '#test/fake-engine.js';
 import type { EngineLink } from './engine-link.js';
@@ -140,4 +140,21 @@ test('pipelined transactions, messages and XREAD keep their order, and share the
   await Promise.all([resp.transact([parse('INCR a')], [], client), run('XREAD STREAMS s 0'), run('PUBLISH news text')]);
   assert.deepEqual(server.received, ['MULTI', 'INCR a', 'EXEC', 'XREAD STREAMS s 0', 'PUBLISH news text']);
   assert.equal(server.connections.size, 1);
+});
+
+test('a transaction runs only if its watched key is unchanged', async (t) => {
+  const { resp, client, parse, run } = connect(await new FakeEngine(t).connectToData());
+  const checks = [{ key: utf8('a'), condition: { type: ConditionType.absent, revision: 0 } }];
+  assert.deepEqual(await resp.transact([parse('INCR a')], checks, client), [1]);
+  assert.equal(await resp.transact([parse('INCR a')], checks, client), nullArray);
+  assert.equal(await run('INCR a'), 2);
+});
+
+test('SPUBLISH goes to the shard of its channel', async (t) => {
+  const engine = new FakeEngine(t);
+  const [first, second] = engine.servers;
+  engine.assignSlots([0, 8_191, first], [8_192, 16_383, second]);
+  const { run } = connect(await engine.connect([first]));
+  await Promise.all(['SPUBLISH a text', 'SPUBLISH b text'].map(run));
+  assert.deepEqual([first.received, second.received], [['SPUBLISH b text'], ['SPUBLISH a text']]);
 });
