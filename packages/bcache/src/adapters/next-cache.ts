@@ -1,8 +1,9 @@
 import { createHash } from 'node:crypto';
 import type { Namespace } from '../api/namespace.js';
 import { type Duration, exactMs } from '../arguments/duration.js';
-import { type Cache, createCache } from '../cache.js';
+import { createCache } from '../cache.js';
 import { networkOptionNames } from '../net/options.js';
+import { waitUntilReady } from '../node/ready.js';
 import type { CacheOptions } from '../options.js';
 import { NextTags } from './next-tags.js';
 
@@ -56,13 +57,11 @@ function isCache(source: NextCacheSource): source is Namespace<unknown> {
   return 'namespace' in source && typeof source.namespace === 'function';
 }
 
-/** Opens the tags before it waits for `root`, because their limit can make the node fetch them from its peers again. */
-async function adopt(
-  cache: Namespace<unknown>,
-  root: Namespace<unknown> & Partial<Pick<Cache, 'ready'>> = cache,
-): Promise<NextCache> {
+/** Opens the tags before it waits for the node, because their limit can make it fetch them from its peers again. */
+async function adopt(cache: Namespace<unknown>): Promise<NextCache> {
   const tags = new NextTags(cache);
-  return { cache, tags, synced: root.ready?.({ timeout: '5s' }).catch(() => {}) ?? Promise.resolve() };
+  // Only the root namespace has `ready`.
+  return { cache, tags, synced: waitUntilReady(cache['driver'], { timeout: '5s' }).catch(() => {}) };
 }
 
 /** Returns this process's cache with equal options, opening it if necessary. */
@@ -87,7 +86,7 @@ function findOrOpen(options: CacheOptions): Promise<NextCache> {
 async function open(source: CacheOptions): Promise<NextCache> {
   const localOptions = Object.entries(source).filter(([name]) => !(name in networkOptionNames || name === 'bus'));
   const root = await createCache(isNextWorker() ? Object.fromEntries(localOptions) : source);
-  return adopt(root.namespace('next'), root);
+  return adopt(root.namespace('next'));
 }
 
 /**

@@ -58,6 +58,8 @@ export function nextIsrCacheHandler(source: NextCacheSource): new (context?: Nex
         ? await getOrCreatePages(next, this.#setup).get(this.#setup, cacheKey, context)
         : next.entries.get(cacheKey);
       if (stored === undefined) return null;
+      // On a new server, an entry can arrive before the revalidation of its tag.
+      await next.synced;
       const allTags = [...stored.tags, ...(context.tags ?? []), ...(context.softTags ?? [])];
       if (isPage) allTags.push(pageTag(cacheKey));
       const freshness = next.tags.freshnessOf(allTags, stored.builtMs ?? stored.lastModified);

@@ -4,7 +4,9 @@ import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { mock, test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { HandClock, temporaryDirectory } from '@dcache/testing';
+import type { Namespace } from '../api/namespace.js';
 import { MemoryHub } from '../bus/memory-bus.js';
 import { type Cache, createCache } from '../cache.js';
 import { type NextIsrCacheHandler, nextCacheHandler, nextIsrCacheHandler } from './next.js';
@@ -25,7 +27,7 @@ function build(id: string, { deploymentId = '', builtMs = Date.now() - 60_000 } 
   return join(directory, 'server');
 }
 
-const serve = (cache: Cache, serverDistDir: string) =>
+const serve = (cache: Namespace, serverDistDir: string) =>
   new (nextIsrCacheHandler(cache))({ serverDistDir, flushToDisk: true });
 const html = async (handler: NextIsrCacheHandler, key = '/built') =>
   ((await handler.get(key, { kind: 'APP_PAGE' }))?.value as { html: string } | undefined)?.html;
@@ -65,17 +67,46 @@ test('a revalidation outlasts evictions, new file times and a flood of tags, but
   assert.equal(await html(serve(cache, build('b', later))), 'prerendered');
 });
 
-test('a new server with an existing cache does not serve a revalidated prerendered page', async () => {
+for (const kind of ['cache', 'namespace'])
+  test(`a new server with an existing ${kind} does not serve a revalidated prerendered page`, async () => {
+    const sourceOf = (node: Cache): Namespace => (kind === 'cache' ? node : node.namespace('next'));
+    const hub = new MemoryHub();
+    const options = { maxKeys: 10, clock: new HandClock() };
+    const old = await createCache({ ...options, bus: hub.bus('old') });
+    const handler = serve(sourceOf(old), build('a'));
+    assert.equal(await html(handler), 'prerendered');
+    await handler.revalidateTag(['tag', ...Array.from({ length: 50 }, (_, i) => `tag${i}`)]);
+    const cache = await createCache({ ...options, bus: hub.bus('new') });
+    await cache.ready();
+    // The deployment has reset the file times, so only the peer knows the real build time.
+    assert.equal(await html(serve(sourceOf(cache), build('a', { builtMs: Date.now() + 60_000 }))), undefined);
+    await Promise.all([old, cache].map((node) => node.close({ timeout: 0 })));
+  });
+
+test('a new server serves no revalidated entry while it fetches the tags again', async () => {
   const hub = new MemoryHub();
-  const options = { maxKeys: 10, clock: new HandClock() };
-  const old = await createCache({ ...options, bus: hub.bus('old') });
+  const old = await createCache({ maxKeys: 1_000, bus: hub.bus('old') });
   const handler = serve(old, build('a'));
-  assert.equal(await html(handler), 'prerendered');
-  await handler.revalidateTag(['tag', ...Array.from({ length: 50 }, (_, i) => `tag${i}`)]);
-  const cache = await createCache({ ...options, bus: hub.bus('new') });
+  const times = { stale: 60, timestamp: Date.now() - 1_000, expire: 3_600, revalidate: 600 };
+  await nextCacheHandler(old).set('k', Promise.resolve({ value: new Response('old').body!, tags: ['tag'], ...times }));
+  await handler.set('k', { kind: 'FETCH' }, { tags: ['tag'] });
+  // These entries separate the first two from their tag in the transfer.
+  for (let i = 0; i < 300; i++) await handler.set(`k${i}`, { kind: 'FETCH', body: 'x'.repeat(10_000) }, {});
+  await handler.revalidateTag('tag');
+  await handler.revalidateTag(Array.from({ length: 650 }, (_, i) => `tag${i}`));
+  const cache = await createCache({ maxKeys: 1_000, bus: hub.bus('new') });
   await cache.ready();
-  assert.equal(await html(serve(cache, build('a'))), undefined);
+  const [isr, useCache] = [serve(cache, build('a')), nextCacheHandler(cache)];
+  let isReady = false;
+  void cache.ready().then(() => (isReady = true));
+  const reads: Promise<unknown>[] = [];
+  while (!isReady) {
+    reads.push(isr.get('k'), useCache.get('k', []));
+    await setImmediate();
+  }
+  const hits = (await Promise.all(reads)).filter(Boolean);
   await Promise.all([old, cache].map((node) => node.close({ timeout: 0 })));
+  assert.equal(hits.length, 0);
 });
 
 test('the pages of a retired build expire, while pages in use stay', async () => {

@@ -46,9 +46,10 @@ const expiresAtMs = ({ timestamp, expire }: StoredEntry): number => timestamp + 
  * You can also pass an existing cache as `source`, but `next build` workers cannot open a cache that listens on a port.
  */
 export function nextCacheHandler(source: NextCacheSource): NextCacheHandler {
-  const stores = openNextCache(source).then(({ cache, tags }) => ({
+  const stores = openNextCache(source).then(({ cache, tags, synced }) => ({
     entries: cache.namespace<StoredEntry>('entries'),
     tags,
+    synced,
   }));
   // Avoid an unhandled rejection. The handler methods await `stores`, and so receive the error.
   stores.catch(() => {});
@@ -57,8 +58,10 @@ export function nextCacheHandler(source: NextCacheSource): NextCacheHandler {
   return {
     async get(cacheKey, softTags) {
       await pendingWrites.get(cacheKey);
-      const { entries, tags } = await stores;
+      const { entries, tags, synced } = await stores;
       const key = shortKey(cacheKey);
+      // On a new server, an entry can arrive before the revalidation of its tag.
+      if (entries.has(key)) await synced;
       const entry = entries.get(key);
       // After `revalidate`, Next.js serves the entry and refreshes it in the background.
       if (entry === undefined || Date.now() >= expiresAtMs(entry)) return undefined;
