@@ -3,8 +3,8 @@ import type { Namespace } from '../api/namespace.js';
 import { type Duration, exactMs } from '../arguments/duration.js';
 import { createCache } from '../cache.js';
 import { networkOptionNames } from '../net/options.js';
-import { waitUntilReady } from '../node/ready.js';
 import type { CacheOptions } from '../options.js';
+import { withTimeout } from '../time/wait.js';
 import { NextTags } from './next-tags.js';
 
 /** An existing cache, or the options for a new one. */
@@ -57,11 +57,22 @@ function isCache(source: NextCacheSource): source is Namespace<unknown> {
   return 'namespace' in source && typeof source.namespace === 'function';
 }
 
+/** How long a new server waits for its peers' revalidations. */
+const maxSyncWaitMs = 5_000;
+
 /** Opens the tags before it waits for the node, because their limit can make it fetch them from its peers again. */
 async function adopt(cache: Namespace<unknown>): Promise<NextCache> {
   const tags = new NextTags(cache);
   // Only the root namespace has `ready`.
-  return { cache, tags, synced: waitUntilReady(cache['driver'], { timeout: '5s' }).catch(() => {}) };
+  const { options, ready } = cache['driver'];
+  return {
+    cache,
+    tags,
+    synced: withTimeout(options.clock, maxSyncWaitMs, ready).then(
+      () => {},
+      () => {},
+    ),
+  };
 }
 
 /** Returns this process's cache with equal options, opening it if necessary. */
