@@ -62,7 +62,7 @@ export class LeaderLiveness {
       );
   }
 
-  /** Passes those of the `ticks` that count to the core. `elapsedMs` is the real time since the last call. */
+  /** Advances the core by `ticks`, unless elections are postponed. `elapsedMs` is the real time since the last call. */
   tick(ticks: number, elapsedMs: number): void {
     const core = this.#core;
     const { tickMs, electionTicks } = this.#options;
