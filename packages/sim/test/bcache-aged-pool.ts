@@ -64,9 +64,15 @@ export class AgedPool {
     return this.#faults;
   }
 
+  /** The updates during the transfer exceed the new node's history, so it cannot check its peer's voucher. */
+  joinBeyondHistory(): Promise<string[]> {
+    return this.join('8kb');
+  }
+
   /** A node joins one that is slow, so that many keys expire during the transfer. */
-  async join(): Promise<string[]> {
+  async join(joinedHistoryBytes: string = this.#historyBytes): Promise<string[]> {
     await this.#age(1);
+    this.#historyBytes = joinedHistoryBytes;
     const joined = this.#join(1, [0]);
     await this.#time.pass(200 + this.#random.below(100));
     this.#hub.slow(0, 2_000);

@@ -10,6 +10,7 @@ import { hasReleased, releasedBcache } from './released.js';
 for (const [story, seeds, name] of [
   ['deploy', 2, 'a deployment of ten aged nodes under traffic loses no key, and each join takes at most two states'],
   ['join', 4, 'a node that joins an aged node under traffic is ready with all keys'],
+  ['joinBeyondHistory', 2, 'a node that joins under more traffic than its history holds is ready with all keys'],
   ['joinLater', 1, 'a new node takes no third state from a peer that joined two minutes earlier'],
   ['handOver', 4, 'an aged node hands all keys over to a node that has been busy alone'],
   ['handOverBeyondHistory', 2, 'an aged node hands all keys over to a node whose own writes exceed its history'],
@@ -37,7 +38,7 @@ const anySurplus = ['isClearlyMore(status.keys, expectedKeyCount)', 'status.keys
 const allKeys = ['entries.countLasting(minRemainingTtlMs)', 'entries.size'] as const;
 
 for (const [bug, story, fault, ...changes] of [
-  ['a joining node drops tombstones', 'join', /lacks .* when it is ready/, noOverflow],
+  ['a joining node drops tombstones', 'joinBeyondHistory', /lacks .* when it is ready/, noOverflow],
   ['a node that is alone drops tombstones', 'handOverBeyondHistory', /lacks/, noOverflow],
   ['one key more is worth a state', 'deploy', /full states/, anySurplus, allKeys],
   [
