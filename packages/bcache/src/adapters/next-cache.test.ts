@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { HandClock } from '@dcache/testing';
 import { MemoryHub } from '../bus/memory-bus.js';
 import { createCache } from '../cache.js';
 import { openNextCache } from './next-cache.js';
@@ -18,4 +20,22 @@ test('all copies of the handlers in a process share the cache that has their opt
   assert.notEqual(await openNextCache({ bus: new MemoryHub().bus('a') }), withBus);
   const own = await createCache();
   assert.equal((await copy.openNextCache(own)).cache, own);
+});
+
+test('a new server stops waiting for a silent peer after 5 seconds', async (context) => {
+  const [hub, clock] = [new MemoryHub(), new HandClock()];
+  const old = await createCache({ clock, bus: hub.bus('old') });
+  context.mock.method(hub, 'deliver', () => {});
+  const starting = createCache({ clock, bus: hub.bus('new') });
+  await setImmediate();
+  clock.pass(1_000);
+  const cache = await starting;
+  const { synced } = await openNextCache(cache);
+  const isSyncedAfter = (ms: number): Promise<boolean> => {
+    clock.pass(ms);
+    return Promise.race([synced.then(() => true), setImmediate(false)]);
+  };
+  const states = [await isSyncedAfter(4_999), await isSyncedAfter(1)];
+  await Promise.all([old, cache].map((node) => node.close({ timeout: 0 })));
+  assert.deepEqual(states, [false, true]);
 });
