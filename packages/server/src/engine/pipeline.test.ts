@@ -70,6 +70,16 @@ test('an invalid command overtakes nothing, but a write whose error depends on t
   }
 });
 
+test('a script overtakes a rejected write whatever its error, because it may have written before it failed', async (t) => {
+  const { engine, server, pipeline, send } = await setUp(t, { isCluster: false });
+  const errors = ['LOADING the data', 'NOPERM no access to this key'].map((text) => new EngineError(text));
+  server.intercept = () => errors.shift();
+  const write = send('w1 a');
+  const script = pipeline.send({ keys: [], commands: [[utf8('EVAL'), 'source', '0']], isRead: false });
+  const [result] = await engine.settle(Promise.all([write, assert.rejects(script, /NOPERM/)]));
+  assert.equal(result, 'no-leader');
+});
+
 test('without shards, all keys count as one', async (t) => {
   const { run, sent } = await setUp(t, { isCluster: false });
   const results = await run(['w1 a', 'w2 b', 'w3 c', 'r1 d'], ['w1', 'w3'], 'LOADING the data');
