@@ -11,6 +11,7 @@ import { MemoryHub } from '../bus/memory-bus.js';
 import { type Cache, createCache } from '../cache.js';
 import { type NextIsrCacheHandler, nextCacheHandler, nextIsrCacheHandler } from './next.js';
 import { NextBuild } from './next-build.js';
+import { NextTags } from './next-tags.js';
 
 const root = temporaryDirectory('bcache-next-');
 const page = (html: string) => ({ kind: 'APP_PAGE', html, headers: { 'x-next-cache-tags': 'tag' } });
@@ -107,6 +108,38 @@ test('a new server serves no revalidated entry while it fetches the tags again',
   const hits = (await Promise.all(reads)).filter(Boolean);
   await Promise.all([old, cache].map((node) => node.close({ timeout: 0 })));
   assert.equal(hits.length, 0);
+});
+
+test('a new server receives the revalidations before the entries that they outdate', async () => {
+  const hub = new MemoryHub();
+  const old = await createCache({ bus: hub.bus('old') });
+  const handler = serve(old, build('a'));
+  for (let i = 0; i < 300; i++)
+    await handler.set(`k${i}`, { kind: 'FETCH', body: 'x'.repeat(10_000) }, { tags: ['tag'] });
+  await handler.revalidateTag('tag');
+  await old.flush();
+  const clock = new HandClock();
+  const starting = createCache({ clock, bus: hub.bus('new') });
+  await setImmediate();
+  // After this time, `createCache` stops waiting for the copy.
+  clock.pass(1_000);
+  const cache = await starting;
+  const [tags, entries] = [new NextTags(cache), cache.namespace('isr')];
+  const states = new Set<string>();
+  for (; entries.stats().keys < 300; await setImmediate())
+    if (entries.stats().keys > 0) states.add(tags.freshnessOf(['tag'], 1));
+  await Promise.all([old, cache].map((node) => node.close({ timeout: 0 })));
+  assert.deepEqual([...states], ['expired']);
+});
+
+test('a full cache that loads a file before it opens a handler keeps the latest revalidations', async () => {
+  const [old, cache] = [await createCache({ maxKeys: 100 }), await createCache({ maxKeys: 100 })];
+  for (let i = 0; i < 100; i++) old.set(`other${i}`, i);
+  new NextTags(old).mark('latest', 7);
+  const file = join(root, 'saved');
+  await old.save(file);
+  await cache.load(file);
+  assert.equal(new NextTags(cache).markedAt('latest'), 7);
 });
 
 test('the pages of a retired build expire, while pages in use stay', async () => {

@@ -29,6 +29,8 @@ export class NextTags {
     // Each read of an entry also reads its tags. So with `lru`, a tag is not evicted before its entries.
     this.#states = cache.namespace<TagState>('tags', { ttl: forever });
     this.#marks = cache.namespace<Mark>('isr-marks', { ttl: forever, maxKeys: maxMarks });
+    // A new server serves entries before a slow copy ends, and they are older than the revalidations that outdate them.
+    this.#marks['space'].isSentFirst = true;
   }
 
   /** Records the time of an event on all servers. */

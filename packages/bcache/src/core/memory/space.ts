@@ -37,6 +37,8 @@ export class Space implements SpaceCounters {
   /** Whether this object has been freed. `LocalStore.reopen` returns its replacement. */
   isFreed = false;
   mode: SpaceMode = 'replicate';
+  /** Whether a joining peer gets its values before all others. Only for a small namespace with its own limits. */
+  isSentFirst = false;
   /** The budget that its entries count against. Undefined until the first insert, unless it has its own limits. */
   budget: Budget | undefined;
   readonly index: KeyIndex;

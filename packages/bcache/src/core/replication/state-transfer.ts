@@ -18,6 +18,8 @@ import { type Message, type MessageType, type PositionEntry, statusOf } from './
 
 /** A transfer has failed if its sender sends nothing for this many milliseconds. */
 export const idleTimeoutMs = 5_000;
+/** The other side of a transfer to or from a file. */
+export const noPeer = '';
 /** Chunk size limits. Building or merging a chunk must not delay the event loop by more than a few milliseconds. */
 const chunkBytes = 64 * 1024;
 const chunkRecords = 1024;
@@ -56,7 +58,7 @@ export class StateDonor {
   constructor(id: number, to: string, store: LocalStore, nowMs: number, spaces?: readonly string[]) {
     this.id = id;
     this.to = to;
-    this.#records = spaces === undefined ? allRecords(store) : valuesOf(store, spaces);
+    this.#records = spaces === undefined ? allRecords(store, to === noPeer ? 'file' : 'peer') : valuesOf(store, spaces);
     this.#hashedTombstones = spaces === undefined ? store.deletions.hashedTombstones.entries() : [].values();
     this.heardAtMs = nowMs;
   }
