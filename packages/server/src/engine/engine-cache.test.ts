@@ -2,9 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CommandType, ReplyType } from '@dcache/protocol';
 import { DcacheError } from '@dcache/protocol/commands';
+import { slotOf } from '@dcache/redis';
 import { HandClock } from '@dcache/testing';
 import { EngineCache } from './engine-cache.js';
 import type { EngineLink } from './engine-link.js';
+import { classifyError } from './faults.js';
+import { Outcome } from './scripts.js';
+import { EngineError } from './wire/reply.js';
 
 function engine(): { readonly cache: EngineCache; readonly reads: () => number } {
   const value = new Uint8Array(500_000);
@@ -52,4 +56,17 @@ test('a restore can continue after the end of its session', async () => {
     const session = { session: 1, sequence, lowestUnanswered: sequence };
     assert.equal((await cache.write({ type: CommandType.load, entries: [], session })).type, ReplyType.ok);
   }
+});
+
+test('behind a sharded endpoint, a deletion is split by slot, unless it is part of a batch', async () => {
+  const runScript = async (_script: unknown, _isRead: boolean, keys: readonly Uint8Array[]) => {
+    const isSplit = new Set(keys.map((key) => slotOf(key))).size > 1;
+    if (isSplit) throw classifyError(new EngineError('CROSSSLOT'), /* isRead */ false).error;
+    return [0, new Uint8Array(), [[Outcome.ok, 1, null, new Uint8Array()]]];
+  };
+  const cache = new EngineCache({ runScript, isCluster: false } as unknown as EngineLink, new HandClock(), () => []);
+  const writes = [1, 2].map((byte) => ({ type: CommandType.delete, key: Uint8Array.of(byte) }) as const);
+  const deletion = { type: CommandType.transaction, checks: [], writes } as const;
+  assert.equal((await cache.write(deletion)).results?.length, 2);
+  await assert.rejects(cache.write(deletion, { order: { hasDuplicate: false } }), { code: 'unsupported' });
 });
