@@ -39,3 +39,14 @@ test('a new server stops waiting for a silent peer after 5 seconds', async (cont
   await Promise.all([old, cache].map((node) => node.close({ timeout: 0 })));
   assert.deepEqual(states, [false, true]);
 });
+
+test('a new server keeps more revalidations than maxKeys without fetching them again', async () => {
+  const hub = new MemoryHub();
+  const options = { maxKeys: 10, clock: new HandClock(), namespaces: { 'next:own': { maxKeys: 20 } } };
+  const old = await openNextCache({ ...options, bus: hub.bus('old') });
+  for (let i = 0; i < 100; i++) old.tags.mark(`page${i}`, 7);
+  for (let i = 0; i < 30; i++) old.cache.namespace('own').set(`k${i}`, i);
+  const { cache, tags } = await openNextCache({ ...options, bus: hub.bus('new') });
+  const kept = [tags.markedAt('page0'), cache.namespace('own').stats().keys];
+  assert.deepEqual(kept, [7, 20]);
+});

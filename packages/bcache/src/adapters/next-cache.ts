@@ -5,7 +5,7 @@ import { createCache } from '../cache.js';
 import { networkOptionNames } from '../net/options.js';
 import type { CacheOptions } from '../options.js';
 import { withTimeout } from '../time/wait.js';
-import { NextTags } from './next-tags.js';
+import { marksName, maxMarks, NextTags } from './next-tags.js';
 
 /** An existing cache, or the options for a new one. */
 export type NextCacheSource = Namespace<unknown> | CacheOptions;
@@ -96,7 +96,9 @@ function findOrOpen(options: CacheOptions): Promise<NextCache> {
 
 async function open(source: CacheOptions): Promise<NextCache> {
   const localOptions = Object.entries(source).filter(([name]) => !(name in networkOptionNames || name === 'bus'));
-  const root = await createCache(isNextWorker() ? Object.fromEntries(localOptions) : source);
+  // The peers' revalidations arrive before `createCache` returns, and must not be evicted meanwhile.
+  const namespaces = { ...source.namespaces, [`next:${marksName}`]: { maxKeys: maxMarks } };
+  const root = await createCache({ ...(isNextWorker() ? Object.fromEntries(localOptions) : source), namespaces });
   return adopt(root.namespace('next'));
 }
 
