@@ -44,6 +44,7 @@ const expiresAtMs = ({ timestamp, expire }: StoredEntry): number => timestamp + 
  * ```
  *
  * You can also pass an existing cache as `source`, but `next build` workers cannot open a cache that listens on a port.
+ * Create that cache with `namespaces: { 'isr-marks': { maxKeys: 50_000 } }`, so that a new server keeps all revalidations.
  */
 export function nextCacheHandler(source: NextCacheSource): NextCacheHandler {
   const stores = openNextCache(source).then(({ cache, tags, synced }) => ({
