@@ -22,14 +22,16 @@ export interface Batch {
  * arrivals are dropped. Lookups by sequence number use binary search.
  */
 export class UpdateLog {
-  readonly #maxBytes: number;
+  readonly maxBytes: number;
   readonly #origins = new Map<string, OriginLog>();
   /** All batches, in order of arrival. */
   #arrivals = new BatchList();
   #bytes = 0;
+  /** Number of batches that have arrived since the last `trim`. */
+  #recentCount = 0;
 
   constructor(maxBytes: number) {
-    this.#maxBytes = maxBytes;
+    this.maxBytes = maxBytes;
   }
 
   get bytes(): number {
@@ -48,8 +50,9 @@ export class UpdateLog {
       batch = { ...batch, bytes: new Uint8Array(batch.bytes) };
     log.batches.insert(at, batch);
     this.#arrivals.insert(this.#arrivals.length, batch);
+    this.#recentCount++;
     this.#bytes += costOf(batch);
-    while (this.#bytes > this.#maxBytes && this.#arrivals.length > 0) this.#dropOldest();
+    while (this.#bytes > this.maxBytes && this.#arrivals.length > 0) this.#dropOldest();
   }
 
   /**
@@ -94,6 +97,19 @@ export class UpdateLog {
       if (bytes >= enoughBytes) break;
     }
     return result;
+  }
+
+  /**
+   * Drops the oldest batches while they are `confirmed` (a sequence number for each origin), down to `keptBytes`. Spares
+   * those that have arrived since the last call, because a node that has just joined may still need them.
+   */
+  trim(confirmed: ReadonlyMap<string, number>, keptBytes: number): void {
+    while (this.#bytes > keptBytes && this.#arrivals.length > this.#recentCount) {
+      const { origin, first, count } = this.#arrivals.at(0)!;
+      if (first + count - 1 > (confirmed.get(origin) ?? 0)) break;
+      this.#dropOldest();
+    }
+    this.#recentCount = 0;
   }
 
   /** Frees all memory. */
