@@ -40,6 +40,10 @@ test('all kinds of text are preserved: Latin-1, other letters, lone surrogates, 
     assert.equal(roundTrip(text), text);
 });
 
+test('a short text is preserved wherever its only letter beyond Latin-1 is', () => {
+  for (const text of ['Łodz', 'Wrocław', '5 €']) assert.equal(roundTrip(text), text);
+});
+
 test('special numbers are preserved: minus zero, NaN, infinities, large integers', () => {
   for (const value of [0, -0, -1, NaN, Infinity, -Infinity, 2 ** 53 - 1, -(2 ** 53), 2 ** 60, 1.5])
     assert.ok(Object.is(roundTrip(value), value), String(value));
