@@ -67,6 +67,17 @@ test('in a cluster, a command with keys in several slots keeps its position amon
   assert.deepEqual(await Promise.all(lines.map(run)), [1, 1, 1, 2, 0, 1]);
 });
 
+test('a rejected DEL of keys in several slots is not repeated after a later write of any of its keys', async (t) => {
+  const engine = new FakeEngine(t);
+  const [server] = engine.servers;
+  engine.assignSlots([0, 16_383, server]);
+  const { run } = connect(await engine.connect([server]));
+  const rejected = new Set(['DEL {a}1 {a}2']);
+  server.intercept = (line) => (rejected.delete(line) ? new EngineError('TRYAGAIN later') : undefined);
+  await engine.settle(Promise.all([assert.rejects(run('DEL {a}1 {a}2 b'), { code: 'no-leader' }), run('INCR {a}2')]));
+  assert.deepEqual(server.received, ['DEL {a}1 {a}2', 'INCR {a}2', 'DEL b']);
+});
+
 test('FLUSHALL and a new scan include a shard that was just added', async (t) => {
   for (const line of ['FLUSHALL', 'SCAN 0']) {
     const engine = new FakeEngine(t);
