@@ -50,3 +50,10 @@ test('a new server keeps more revalidations than maxKeys without fetching them a
   const kept = [tags.markedAt('page0'), cache.namespace('own').stats().keys];
   assert.deepEqual(kept, [7, 20]);
 });
+
+test('a handler takes inherited options, and rejects a promise of a cache', async () => {
+  const { cache } = await openNextCache(Object.create({ bus: new MemoryHub().bus('inherited') }));
+  assert.equal(cache['driver'].peerId, 'inherited');
+  const promise = Object.assign(createCache(), { maxKeys: 53 });
+  await assert.rejects(openNextCache(promise), /must be an object, got a Promise/);
+});

@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto';
 import type { Namespace } from '../api/namespace.js';
 import { type Duration, exactMs } from '../arguments/duration.js';
-import { createCache } from '../cache.js';
+import { Cache } from '../cache.js';
 import { networkOptionNames } from '../net/options.js';
 import type { CacheOptions } from '../options.js';
 import { withTimeout } from '../time/wait.js';
-import { marksName, maxMarks, NextTags } from './next-tags.js';
+import { NextTags } from './next-tags.js';
 
 /** An existing cache, or the options for a new one. */
 export type NextCacheSource = Namespace<unknown> | CacheOptions;
@@ -96,9 +96,9 @@ function findOrOpen(options: CacheOptions): Promise<NextCache> {
 
 async function open(source: CacheOptions): Promise<NextCache> {
   const localOptions = Object.entries(source).filter(([name]) => !(name in networkOptionNames || name === 'bus'));
-  // The peers' revalidations arrive before `createCache` returns, and must not be evicted meanwhile.
-  const namespaces = { ...source.namespaces, [`next:${marksName}`]: { maxKeys: maxMarks } };
-  const root = await createCache({ ...(isNextWorker() ? Object.fromEntries(localOptions) : source), namespaces });
+  // The peers' revalidations arrive while the cache opens, so their limit must be set before that.
+  const openTags = (starting: Cache): NextTags => new NextTags(starting.namespace('next'));
+  const root = await Cache.open(isNextWorker() ? Object.fromEntries(localOptions) : source, openTags);
   return adopt(root.namespace('next'));
 }
 

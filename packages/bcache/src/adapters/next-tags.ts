@@ -14,8 +14,7 @@ interface Mark {
   readonly state?: TagState;
 }
 
-export const marksName = 'isr-marks';
-export const maxMarks = 50_000;
+const maxMarks = 50_000;
 const forever = Number.POSITIVE_INFINITY;
 
 /** The tags that a Next.js application has revalidated on any server. */
@@ -29,7 +28,7 @@ export class NextTags {
   constructor(cache: Namespace<unknown>) {
     // Each read of an entry also reads its tags. So with `lru`, a tag is not evicted before its entries.
     this.#states = cache.namespace<TagState>('tags', { ttl: forever });
-    this.#marks = cache.namespace<Mark>(marksName, { ttl: forever, maxKeys: maxMarks });
+    this.#marks = cache.namespace<Mark>('isr-marks', { ttl: forever, maxKeys: maxMarks });
     // A new server serves entries before a slow copy ends, and they are older than the revalidations that outdate them.
     this.#marks['space'].isSentFirst = true;
   }
