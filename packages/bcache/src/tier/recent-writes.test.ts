@@ -33,6 +33,29 @@ test("a slow write does not undo another node's later write or deletion", async 
   }
 });
 
+test('flush does not wait for a peer that keeps writing the same key', async (context) => {
+  const store = new MapStore();
+  const [a, b] = await pair<number>({ store, clock: new HandClock() });
+  const set = store.set.bind(store);
+  // Each write to the store overlaps a further write by b.
+  let remainingWrites = 1_000;
+  context.mock.method(store, 'set', async (key: string, text: string) => {
+    if (remainingWrites-- > 0) b.set('k', remainingWrites);
+    const latest = b.get('k');
+    await until('a has the new value', () => a.get('k')! <= latest!);
+    await set(key, text);
+  });
+  await a.set('k', 1_000).flush();
+  const writeCount = 1_000 - remainingWrites;
+  remainingWrites = 0;
+  await b.flush({ peers: true });
+  await until('all repeats have ended', () => a.stats().storePending === 0);
+  const { cache: restarted } = await local<number>({ store });
+  assert.equal(await restarted.async.get('k'), b.get('k'));
+  await closeAll([a, b, restarted]);
+  assert.ok(writeCount < 20, `${writeCount} writes`);
+});
+
 test("a slow write of the marks does not undo another node's invalidation", async (context) => {
   const store = new MapStore();
   const [a, b] = await pair<string>({ store, clock: new HandClock() });

@@ -11,6 +11,8 @@ const timeErrorMs = 50;
 interface FinishedWrite extends Version {
   /** The cluster time at which the store confirmed the write. */
   readonly endedAtMs: number;
+  /** See `PendingWrite`. */
+  readonly generation: number;
 }
 
 /**
@@ -23,10 +25,14 @@ interface FinishedWrite extends Version {
 export class RecentWrites {
   readonly #writes = new QueueMap<string, FinishedWrite>();
 
-  add(storeKey: string, { stamp, dot, origin }: Version, endedAtMs: number): void {
+  add(storeKey: string, { stamp, dot, origin }: Version, endedAtMs: number, generation = 0): void {
     this.#writes.delete(storeKey);
-    this.#writes.set(storeKey, { stamp, dot, origin, endedAtMs });
+    this.#writes.set(storeKey, { stamp, dot, origin, endedAtMs, generation });
     if (this.#writes.size > maxKeys) this.#writes.delete(this.#writes.oldestKey()!);
+  }
+
+  generationOf(storeKey: string): number {
+    return this.#writes.get(storeKey)?.generation ?? 0;
   }
 
   /** Whether this node may have overwritten another node's record with an older one. */
