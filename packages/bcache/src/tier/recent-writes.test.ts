@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { HandClock, until } from '@dcache/testing';
 import { closeAll, local, pair } from '#test/local.js';
 import { MapStore } from '#test/map-store.js';
+import { MemoryHub } from '../bus/memory-bus.js';
+import { createCache } from '../cache.js';
 import type { SpaceMode } from '../core/memory/space.js';
 import { stampOf } from '../core/record/cluster-time.js';
 import { RecentWrites } from './recent-writes.js';
@@ -164,4 +167,61 @@ test("a node does not write a counter again because of another node's increment"
   await a.flush();
   assert.deepEqual([a.get('k'), set.mock.callCount()], [2, 2]);
   await closeAll([a, b]);
+});
+
+/** Applies each write at once, but delays the confirmations of the writes with the given indexes until `confirm`. */
+function delayConfirmations(context: TestContext, store: MapStore, indexes: readonly number[]) {
+  const set = store.set.bind(store);
+  const waiting: (() => void)[] = [];
+  let index = 0;
+  context.mock.method(store, 'set', async (key: string, text: string) => {
+    const isDelayed = indexes.includes(index++);
+    await set(key, text);
+    if (isDelayed) await new Promise<void>((resolve) => waiting.push(resolve));
+  });
+  return { started: () => until('a write is running', () => waiting.length > 0), confirm: () => waiting.shift()!() };
+}
+
+test("flush waits for the first repeat of a peer's write, but not for a later one", async (context) => {
+  const [storeOfA, hub, clock] = [new MapStore(), new MemoryHub(), new HandClock()];
+  const a = await createCache<number>({ bus: hub.bus('a'), store: storeOfA, clock });
+  const b = await createCache<number>({ bus: hub.bus('b'), clock });
+  const writes = delayConfirmations(context, storeOfA, [1, 2]);
+  await a.set('k', 0).flush({ peers: true });
+  const flushedDuringRepeat: boolean[] = [];
+  for (const value of [1, 2]) {
+    await b.set('k', value).flush({ peers: true });
+    await writes.started();
+    let isFlushed = false;
+    const flush = a.flush().then(() => {
+      isFlushed = true;
+    });
+    await b.set('other', value).flush({ peers: true });
+    await setImmediate();
+    flushedDuringRepeat.push(isFlushed);
+    writes.confirm();
+    await flush;
+    await until('the repeat has ended', () => a.stats().storePending === 0);
+  }
+  await closeAll([a, b]);
+  assert.deepEqual(flushedDuringRepeat, [false, true]);
+});
+
+test("in invalidate mode, a queued write does not make its node delete another node's newer value", async (context) => {
+  const [store, clock] = [new MapStore(), new HandClock()];
+  const caches = await pair<string>({ store, clock });
+  const [a, b] = caches.map((cache) => cache.namespace('rows', { mode: 'invalidate' }));
+  const writes = delayConfirmations(context, store, [0]);
+  a!.set('k', 'running');
+  await writes.started();
+  a!.set('k', 'queued');
+  clock.pass(20);
+  b!.set('k', 'new');
+  await caches[1].flush({ peers: true });
+  writes.confirm();
+  await caches[0].flush();
+  const { cache: restarted } = await local<string>({ store });
+  const stored = await restarted.namespace('rows').async.get('k');
+  await closeAll([...caches, restarted]);
+  assert.equal(stored, 'new');
 });
