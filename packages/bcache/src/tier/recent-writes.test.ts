@@ -207,6 +207,42 @@ test("flush waits for the first repeat of a peer's write, but not for a later on
   assert.deepEqual(flushedDuringRepeat, [false, true]);
 });
 
+test('a closing node finishes a later repeat, so that its first one does not undo a deletion', async (context) => {
+  const [store, hub, clock] = [new MapStore(), new MemoryHub(), new HandClock()];
+  const a = await createCache<number>({ bus: hub.bus('a'), store, clock });
+  const b = await createCache<number>({ bus: hub.bus('b'), clock });
+  const writes = delayConfirmations(context, store, [1]);
+  await a.set('k', 0).flush({ peers: true });
+  await b.set('k', 1).flush({ peers: true });
+  await writes.started();
+  b.delete('k');
+  await b.flush({ peers: true });
+  const closing = a.close();
+  writes.confirm();
+  await closing;
+  const { cache: restarted } = await local<number>({ store });
+  const stored = await restarted.async.get('k');
+  await closeAll([b, restarted]);
+  assert.equal(stored, undefined);
+});
+
+test("a peer's write does not move a queued key behind the others", async (context) => {
+  const [store, hub, clock] = [new MapStore(), new MemoryHub(), new HandClock()];
+  const a = await createCache<number>({ bus: hub.bus('a'), store, clock });
+  const b = await createCache<number>({ bus: hub.bus('b'), clock });
+  // These writes occupy all concurrent calls.
+  const running = Array.from({ length: 32 }, (_, i) => i);
+  const writes = delayConfirmations(context, store, running);
+  for (const key of [...running, 'hot', 'last']) a.set(String(key), 0);
+  await writes.started();
+  await until('b has the keys', () => b.has('last'));
+  await b.set('hot', 1).flush({ peers: true });
+  for (const _ of running) writes.confirm();
+  await a.flush();
+  await closeAll([a, b]);
+  assert.match([...store.data.keys()].slice(32).join(), /hot.*last/);
+});
+
 test("in invalidate mode, a queued write does not make its node delete another node's newer value", async (context) => {
   const [store, clock] = [new MapStore(), new HandClock()];
   const caches = await pair<string>({ store, clock });
