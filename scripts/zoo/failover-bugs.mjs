@@ -371,8 +371,8 @@ export const failoverBugs = [
     file: 'redis/dist/connection/outage-rules.js',
     edits: [[' && !(reply instanceof UnknownOutcomeError)', '']],
     also: {
-      file: 'server/dist/node/cluster-node.js',
-      edits: [['outage: options.hooks.holdsClients', 'outage: false']],
+      file: 'server/dist/group/request-wait.js',
+      edits: [['serving.checkTransient() ? true : undefined', 'undefined']],
     },
   },
   {
