@@ -226,6 +226,50 @@ test('a closing node finishes a later repeat, so that its first one does not und
   assert.equal(stored, undefined);
 });
 
+test('close waits for a later repeat that is running, but writeThrough does not', async (context) => {
+  const [store, hub, clock] = [new MapStore(), new MemoryHub(), new HandClock()];
+  const a = await createCache<number>({ bus: hub.bus('a'), store, clock, writeThrough: true });
+  const b = await createCache<number>({ bus: hub.bus('b'), clock });
+  const writes = delayConfirmations(context, store, [0, 1, 2]);
+  let isFilled = false;
+  void a
+    .getOrSet('k', () => 0)
+    .then(() => {
+      isFilled = true;
+    });
+  await until('b has the key', () => b.has('k'));
+  for (const value of [1, 2]) {
+    await writes.started();
+    await b.set('k', value).flush({ peers: true });
+    writes.confirm();
+  }
+  await writes.started();
+  await until('getOrSet has returned', () => isFilled);
+  const closing = a.close().then(() => a.stats().storePending);
+  await until('a has left', () => b.members().length === 1);
+  await setImmediate();
+  writes.confirm();
+  assert.equal(await closing, 0);
+  await b.close();
+});
+
+test('a repeat frees the memory of the queued write that it replaces', async (context) => {
+  const [store, hub, clock] = [new MapStore(), new MemoryHub(), new HandClock()];
+  const a = await createCache<string>({ bus: hub.bus('a'), store, clock, maxKeys: 2, maxQueueBytes: 100_000 });
+  const b = await createCache<string>({ bus: hub.bus('b'), clock });
+  const writes = delayConfirmations(context, store, [0]);
+  a.set('k', 'first');
+  await writes.started();
+  await until('b has the key', () => b.has('k'));
+  for (let i = 0; i < 30; i++) await b.set('k', String(i).padEnd(10_000, '.')).flush({ peers: true });
+  writes.confirm();
+  await a.flush();
+  // The cache evicts most of these values, so they need the queue's memory.
+  for (let i = 0; i < 8; i++) a.set(`other${i}`, '.'.repeat(10_000));
+  await assert.doesNotReject(a.flush());
+  await closeAll([a, b]);
+});
+
 test("a peer's write does not move a queued key behind the others", async (context) => {
   const [store, hub, clock] = [new MapStore(), new MemoryHub(), new HandClock()];
   const a = await createCache<number>({ bus: hub.bus('a'), store, clock });
