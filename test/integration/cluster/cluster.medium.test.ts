@@ -60,9 +60,10 @@ test('a deleted key is missing on every node, and a missing key gets 404', async
 
 test('a value expires after its ttl in log time, on every node', async () => {
   const [first, second] = cluster.nodes as [Node, Node, Node];
-  assert.equal((await http(first.rpcPort, 'POST', '/brief?ttl=300ms', { body: 'x' })).status, 200);
-  assert.equal((await second.get('brief')).status, 200);
+  for (const path of ['/lasting?ttl=1h', '/brief?ttl=300ms'])
+    assert.equal((await http(first.rpcPort, 'POST', path, { body: 'x' })).status, 200);
   await eventually('it expires without another write', async () => (await second.get('brief')).status === 404);
+  assert.equal((await second.get('lasting')).status, 200);
   await cluster.converged();
 });
 
