@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { setImmediate } from 'node:timers/promises';
 import { HandClock, until } from '@dcache/testing';
 import { closeAll, local, pair } from '#test/local.js';
 import { MapStore } from '#test/map-store.js';
@@ -36,7 +35,7 @@ test("a slow write does not undo another node's later write or deletion", async 
   }
 });
 
-test('flush does not wait for a peer that keeps writing the same key', async (context) => {
+test('the repairs end, and flush with them, although a peer keeps writing the same key', async (context) => {
   const store = new MapStore();
   const [a, b] = await pair<number>({ store, clock: new HandClock() });
   const set = store.set.bind(store);
@@ -182,31 +181,6 @@ function delayConfirmations(context: TestContext, store: MapStore, indexes: read
   return { started: () => until('a write is running', () => waiting.length > 0), confirm: () => waiting.shift()!() };
 }
 
-test("flush waits for the first repeat of a peer's write, but not for a later one", async (context) => {
-  const [storeOfA, hub, clock] = [new MapStore(), new MemoryHub(), new HandClock()];
-  const a = await createCache<number>({ bus: hub.bus('a'), store: storeOfA, clock });
-  const b = await createCache<number>({ bus: hub.bus('b'), clock });
-  const writes = delayConfirmations(context, storeOfA, [1, 2]);
-  await a.set('k', 0).flush({ peers: true });
-  const flushedDuringRepeat: boolean[] = [];
-  for (const value of [1, 2]) {
-    await b.set('k', value).flush({ peers: true });
-    await writes.started();
-    let isFlushed = false;
-    const flush = a.flush().then(() => {
-      isFlushed = true;
-    });
-    await b.set('other', value).flush({ peers: true });
-    await setImmediate();
-    flushedDuringRepeat.push(isFlushed);
-    writes.confirm();
-    await flush;
-    await until('the repeat has ended', () => a.stats().storePending === 0);
-  }
-  await closeAll([a, b]);
-  assert.deepEqual(flushedDuringRepeat, [false, true]);
-});
-
 test('a closing node finishes a later repeat, so that its first one does not undo a deletion', async (context) => {
   const [store, hub, clock] = [new MapStore(), new MemoryHub(), new HandClock()];
   const a = await createCache<number>({ bus: hub.bus('a'), store, clock });
@@ -226,33 +200,6 @@ test('a closing node finishes a later repeat, so that its first one does not und
   assert.equal(stored, undefined);
 });
 
-test('close waits for a later repeat that is running, but writeThrough does not', async (context) => {
-  const [store, hub, clock] = [new MapStore(), new MemoryHub(), new HandClock()];
-  const a = await createCache<number>({ bus: hub.bus('a'), store, clock, writeThrough: true });
-  const b = await createCache<number>({ bus: hub.bus('b'), clock });
-  const writes = delayConfirmations(context, store, [0, 1, 2]);
-  let isFilled = false;
-  void a
-    .getOrSet('k', () => 0)
-    .then(() => {
-      isFilled = true;
-    });
-  await until('b has the key', () => b.has('k'));
-  for (const value of [1, 2]) {
-    await writes.started();
-    await b.set('k', value).flush({ peers: true });
-    writes.confirm();
-  }
-  await writes.started();
-  await until('getOrSet has returned', () => isFilled);
-  const closing = a.close().then(() => a.stats().storePending);
-  await until('a has left', () => b.members().length === 1);
-  await setImmediate();
-  writes.confirm();
-  assert.equal(await closing, 0);
-  await b.close();
-});
-
 test('a repeat frees the memory of the queued write that it replaces', async (context) => {
   const [store, hub, clock] = [new MapStore(), new MemoryHub(), new HandClock()];
   const a = await createCache<string>({ bus: hub.bus('a'), store, clock, maxKeys: 2, maxQueueBytes: 100_000 });
@@ -270,21 +217,21 @@ test('a repeat frees the memory of the queued write that it replaces', async (co
   await closeAll([a, b]);
 });
 
-test("a peer's write does not move a queued key behind the others", async (context) => {
+test('a further write, by this node or a peer, does not move a queued key behind the others', async (context) => {
   const [store, hub, clock] = [new MapStore(), new MemoryHub(), new HandClock()];
   const a = await createCache<number>({ bus: hub.bus('a'), store, clock });
   const b = await createCache<number>({ bus: hub.bus('b'), clock });
   // These writes occupy all concurrent calls.
   const running = Array.from({ length: 32 }, (_, i) => i);
   const writes = delayConfirmations(context, store, running);
-  for (const key of [...running, 'hot', 'last']) a.set(String(key), 0);
+  for (const key of [...running, 'hot', 'own', 'last', 'own']) a.set(String(key), 0);
   await writes.started();
   await until('b has the keys', () => b.has('last'));
   await b.set('hot', 1).flush({ peers: true });
   for (const _ of running) writes.confirm();
   await a.flush();
   await closeAll([a, b]);
-  assert.match([...store.data.keys()].slice(32).join(), /hot.*last/);
+  assert.match([...store.data.keys()].slice(32).join(), /hot.*own.*last/);
 });
 
 test("in invalidate mode, a queued write does not make its node delete another node's newer value", async (context) => {

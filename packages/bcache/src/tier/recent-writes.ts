@@ -11,8 +11,6 @@ const timeErrorMs = 50;
 interface FinishedWrite extends Version {
   /** The cluster time at which the store confirmed the write. */
   readonly endedAtMs: number;
-  /** See `PendingWrite`. */
-  readonly generation: number;
 }
 
 /**
@@ -25,14 +23,18 @@ interface FinishedWrite extends Version {
 export class RecentWrites {
   readonly #writes = new QueueMap<string, FinishedWrite>();
 
-  add(storeKey: string, { stamp, dot, origin }: Version, endedAtMs: number, generation = 0): void {
+  add(storeKey: string, { stamp, dot, origin }: Version, endedAtMs: number): void {
     this.#writes.delete(storeKey);
-    this.#writes.set(storeKey, { stamp, dot, origin, endedAtMs, generation });
+    this.#writes.set(storeKey, { stamp, dot, origin, endedAtMs });
     if (this.#writes.size > maxKeys) this.#writes.delete(this.#writes.oldestKey()!);
   }
 
-  generationOf(storeKey: string): number {
-    return this.#writes.get(storeKey)?.generation ?? 0;
+  stampOf(storeKey: string): number | undefined {
+    return this.#writes.get(storeKey)?.stamp;
+  }
+
+  forget(storeKey: string): void {
+    this.#writes.delete(storeKey);
   }
 
   /** Whether this node may have overwritten another node's record with an older one. */
