@@ -35,27 +35,79 @@ test("a slow write does not undo another node's later write or deletion", async 
   }
 });
 
+/** Starts two nodes with separate clients for one store, so that a test can delay or fail the calls of `a` alone. */
+async function pairWithOwnClients() {
+  const [store, hub, clock] = [new MapStore(), new MemoryHub(), new HandClock()];
+  const clientOfA = { get: store.get.bind(store), set: store.set.bind(store), delete: store.delete.bind(store) };
+  const a = await createCache<number>({ bus: hub.bus('a'), store: clientOfA, clock });
+  const b = await createCache<number>({ bus: hub.bus('b'), store, clock });
+  // The first calls of a node also test the store and read the marks.
+  await a.async.get('k');
+  const closeAndRead = async (): Promise<number | undefined> => {
+    await closeAll([a, b]);
+    const { cache: restarted } = await local<number>({ store });
+    const stored = await restarted.async.get('k');
+    await restarted.close();
+    return stored;
+  };
+  return { a, b, store, clientOfA, closeAndRead };
+}
+
 test('the repairs end, and flush with them, although a peer keeps writing the same key', async (context) => {
-  const store = new MapStore();
-  const [a, b] = await pair<number>({ store, clock: new HandClock() });
-  const set = store.set.bind(store);
-  // Each write to the store overlaps a further write by b.
-  let remainingWrites = 1_000;
-  context.mock.method(store, 'set', async (key: string, text: string) => {
-    if (remainingWrites-- > 0) b.set('k', remainingWrites);
-    const latest = b.get('k');
-    await until('a has the new value', () => a.get('k')! <= latest!);
-    await set(key, text);
+  const { a, b, store, clientOfA, closeAndRead } = await pairWithOwnClients();
+  // Each write of a overlaps a further write by b, which reaches the store last.
+  let writeCount = 0;
+  context.mock.method(clientOfA, 'set', async (key: string, text: string) => {
+    await store.set(key, text);
+    await until('b has the key', () => b.has('k'));
+    if (++writeCount < 20) await b.set('k', writeCount).flush({ peers: true });
   });
-  await a.set('k', 1_000).flush();
-  const writeCount = 1_000 - remainingWrites;
-  remainingWrites = 0;
-  await b.flush({ peers: true });
-  await until('all repeats have ended', () => a.stats().storePending === 0);
-  const { cache: restarted } = await local<number>({ store });
-  assert.equal(await restarted.async.get('k'), b.get('k'));
-  await closeAll([a, b, restarted]);
-  assert.ok(writeCount < 20, `${writeCount} writes`);
+  await a.set('k', 0).flush();
+  assert.deepEqual([await closeAndRead(), writeCount], [1, 1]);
+});
+
+test("a slow deletion does not undo another node's later write", async (context) => {
+  const { a, b, store, clientOfA, closeAndRead } = await pairWithOwnClients();
+  await a.set('k', 0).flush({ peers: true });
+  context.mock.method(clientOfA, 'delete', async (key: string) => {
+    await until('b has deleted the key', () => !b.has('k'));
+    await b.set('k', 1).flush({ peers: true });
+    return store.delete(key);
+  });
+  a.delete('k');
+  await a.flush();
+  assert.equal(await closeAndRead(), 1);
+});
+
+test('a repair writes the newer value if its read fails', async (context) => {
+  const { a, b, store, clientOfA, closeAndRead } = await pairWithOwnClients();
+  const get = context.mock.method(clientOfA, 'get');
+  context.mock.method(clientOfA, 'set').mock.mockImplementationOnce(async (key: string, text: string) => {
+    await until('b has the key', () => b.has('k'));
+    await b.set('k', 1).flush({ peers: true });
+    await store.set(key, text);
+    get.mock.mockImplementationOnce(() => Promise.reject(new Error('the read failed')));
+  });
+  await a.set('k', 0).flush();
+  assert.equal(await closeAndRead(), 1);
+});
+
+test('a node keeps a write that it makes during the read of a needless repair', async (context) => {
+  const { a, b, store, clientOfA, closeAndRead } = await pairWithOwnClients();
+  context.mock.method(clientOfA, 'set').mock.mockImplementationOnce(async (key: string, text: string) => {
+    await store.set(key, text);
+    await until('b has the key', () => b.has('k'));
+    await b.set('k', 1).flush({ peers: true });
+  });
+  context.mock.method(clientOfA, 'get').mock.mockImplementationOnce((key: string) => {
+    // Close b first, because it could otherwise repeat the value.
+    return b.close().then(() => {
+      a.set('k', 2);
+      return store.get(key);
+    });
+  });
+  await a.set('k', 0).flush();
+  assert.equal(await closeAndRead(), 2);
 });
 
 test("a slow write of the marks does not undo another node's invalidation", async (context) => {
