@@ -4,8 +4,9 @@ import { HandClock, until } from '@dcache/testing';
 import { closeAll, local, pair } from '#test/local.js';
 import { MapStore } from '#test/map-store.js';
 import { MemoryHub } from '../bus/memory-bus.js';
-import { createCache } from '../cache.js';
+import { type Cache, createCache } from '../cache.js';
 import type { SpaceMode } from '../core/memory/space.js';
+import { ChangeKind } from '../core/record/change.js';
 import { stampOf } from '../core/record/cluster-time.js';
 import { RecentWrites } from './recent-writes.js';
 
@@ -65,6 +66,37 @@ test('the repairs end, and flush with them, although a peer keeps writing the sa
   await a.set('k', 0).flush();
   assert.deepEqual([await closeAndRead(), writeCount], [1, 1]);
 });
+
+for (const [action, change] of [
+  ['touching', (b: Cache<number>, count: number) => b.touch('k', 60_000 + count)],
+  [
+    'invalidating',
+    (b: Cache<number>, count: number) => {
+      b.set('k', count, { tags: ['tag'] });
+      b.invalidateTags('tag');
+    },
+  ],
+] as const)
+  test(`the repairs end although a peer keeps ${action} the same key`, async (context) => {
+    const { a, b, store, clientOfA, closeAndRead } = await pairWithOwnClients();
+    let writeCount = 0;
+    context.mock.method(clientOfA, 'set', async (key: string, text: string) => {
+      await store.set(key, text);
+      if (!key.endsWith(':k') || ++writeCount >= 20) return;
+      await until('b has the key', () => b.has('k'));
+      change(b, writeCount);
+      await b.flush({ peers: true });
+      // The invalidation has hidden b's last value. This one is still on its way to the store.
+      if (!b.has('k')) {
+        const stored = store.data.get(key)!;
+        await b.set('k', writeCount, { tags: ['tag'] }).flush({ peers: true });
+        store.data.set(key, stored);
+      }
+    });
+    await a.set('k', 0).flush();
+    await closeAndRead();
+    assert.equal(writeCount, 1);
+  });
 
 test("a slow deletion does not undo another node's later write", async (context) => {
   const { a, b, store, clientOfA, closeAndRead } = await pairWithOwnClients();
@@ -187,7 +219,7 @@ test("in invalidate mode, a write that has just ended does not make its node del
 
 test('only the last 10,000 written keys are remembered', () => {
   const nowMs = Date.UTC(2027, 0);
-  const version = (ms: number) => ({ stamp: stampOf(ms), dot: stampOf(ms), origin: 'a' });
+  const version = (ms: number) => ({ stamp: stampOf(ms), dot: stampOf(ms), origin: 'a', kind: ChangeKind.set });
   const writes = new RecentWrites();
   for (let i = 0; i <= 10_000; i++) writes.add(`k${i}`, version(nowMs), nowMs + 2);
   const atRisk = ['k0', 'k1', 'k10000'].filter((key) =>
@@ -197,7 +229,7 @@ test('only the last 10,000 written keys are remembered', () => {
 });
 
 test('a record that was issued shortly after a write has ended is repeated, except in invalidate mode', () => {
-  const versionAt = (ms: number) => ({ stamp: stampOf(ms), dot: stampOf(ms), origin: 'a' });
+  const versionAt = (ms: number) => ({ stamp: stampOf(ms), dot: stampOf(ms), origin: 'a', kind: ChangeKind.set });
   const startMs = 1.8e12;
   const writes = new RecentWrites();
   writes.add('k', versionAt(startMs), startMs + 10);

@@ -1,5 +1,6 @@
 import { QueueMap } from '@dcache/base';
 import type { SpaceMode } from '../core/memory/space.js';
+import type { Change } from '../core/record/change.js';
 import { msOf } from '../core/record/cluster-time.js';
 import { compareVersions, type Version } from '../core/record/version.js';
 
@@ -8,7 +9,9 @@ const maxKeys = 10_000;
 /** How far the cluster times of two nodes can differ, in milliseconds. It is about the delay of a message. */
 const timeErrorMs = 50;
 
-interface FinishedWrite extends Version {
+type VersionAndKind = Version & Pick<Change, 'kind'>;
+
+interface FinishedWrite extends VersionAndKind {
   /** The cluster time at which the store confirmed the write. */
   readonly endedAtMs: number;
 }
@@ -23,14 +26,14 @@ interface FinishedWrite extends Version {
 export class RecentWrites {
   readonly #writes = new QueueMap<string, FinishedWrite>();
 
-  add(storeKey: string, { stamp, dot, origin }: Version, endedAtMs: number): void {
+  add(storeKey: string, { stamp, dot, origin, kind }: VersionAndKind, endedAtMs: number): void {
     this.#writes.delete(storeKey);
-    this.#writes.set(storeKey, { stamp, dot, origin, endedAtMs });
+    this.#writes.set(storeKey, { stamp, dot, origin, kind, endedAtMs });
     if (this.#writes.size > maxKeys) this.#writes.delete(this.#writes.oldestKey()!);
   }
 
-  stampOf(storeKey: string): number | undefined {
-    return this.#writes.get(storeKey)?.stamp;
+  lastWriteOf(storeKey: string): VersionAndKind | undefined {
+    return this.#writes.get(storeKey);
   }
 
   forget(storeKey: string): void {
