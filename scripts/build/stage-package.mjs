@@ -37,6 +37,7 @@ function stage() {
     replace('package.json', `${JSON.stringify(manifest, undefined, 2)}\n`);
     return;
   }
+  replace('package.json', `${JSON.stringify(packedManifestOf(folder), undefined, 2)}\n`);
   renameSync(join(folder, 'dist'), join(kept, 'dist'));
   copyBuilt(join(kept, 'dist'), join(folder, 'dist'));
   cpSync(join(root, 'LICENSE'), join(folder, 'LICENSE'));
@@ -50,7 +51,7 @@ function stage() {
     mkdirSync(target, { recursive: true });
     copyBuilt(join(source, 'dist'), join(target, 'dist'));
     // Workspace packages that it depends on are installed next to it.
-    const { devDependencies, bundleDependencies: _, scripts, ...manifest } = manifestOf(source);
+    const { devDependencies, bundleDependencies: _, scripts, ...manifest } = packedManifestOf(source);
     // npm does not install dependencies of bundled packages.
     for (const needed of Object.keys(manifest.dependencies ?? {}))
       if (!(needed in dependencies)) throw new Error(`${name} needs ${needed}: name it among the dependencies too`);
@@ -60,6 +61,13 @@ function stage() {
 
 function manifestOf(path) {
   return JSON.parse(readFileSync(join(path, 'package.json'), 'utf8'));
+}
+
+/** The manifest of a workspace package without the exports of its test helpers, which are not packed. */
+function packedManifestOf(path) {
+  const manifest = manifestOf(path);
+  const exports = Object.entries(manifest.exports).filter(([, target]) => !target.default?.startsWith('./test/'));
+  return { ...manifest, exports: Object.fromEntries(exports) };
 }
 
 /** Copies built files without tests, source maps and references to source maps. */
