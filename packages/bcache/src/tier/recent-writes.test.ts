@@ -98,6 +98,18 @@ for (const [action, change] of [
     assert.equal(writeCount, 1);
   });
 
+test("a slow write that an invalidation hides does not undo another node's later write", async (context) => {
+  const { a, b, store, clientOfA, closeAndRead } = await pairWithOwnClients();
+  context.mock.method(clientOfA, 'set').mock.mockImplementationOnce(async (key: string, text: string) => {
+    await until('b has the key', () => b.has('k'));
+    b.invalidateTags('tag');
+    await b.set('k', 1, { tags: ['tag'] }).flush({ peers: true });
+    await store.set(key, text);
+  });
+  await a.set('k', 0, { tags: ['tag'] }).flush();
+  assert.equal(await closeAndRead(), 1);
+});
+
 test("a slow deletion does not undo another node's later write", async (context) => {
   const { a, b, store, clientOfA, closeAndRead } = await pairWithOwnClients();
   await a.set('k', 0).flush({ peers: true });
