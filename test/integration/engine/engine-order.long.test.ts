@@ -20,7 +20,9 @@ const events = ['a slot migrates', 'a shard fails over', 'a server fails over', 
 type Event = (typeof events)[number];
 type Server = RedisEngine['nodes'][number];
 
-const hasNotRun = (reply: string): boolean => reply.startsWith('-CLUSTERDOWN');
+/** A transaction behind a command that has not run is discarded for the same reason. */
+const hasNotRun = (reply: string): boolean =>
+  /^-(EXECABORT Transaction discarded because of: )?CLUSTERDOWN/.test(reply);
 const withoutScriptName = (reply: string): string => reply.replace(/ script: [^\r]*/g, '');
 
 /**
