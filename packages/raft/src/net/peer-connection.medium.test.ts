@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
-import { connect, createServer, type Socket } from 'node:net';
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import { test } from 'node:test';
+import { mock, test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { HandClock, turn, until } from '@dcache/testing';
 import { codeOf } from '#test/cluster.js';
@@ -217,6 +218,20 @@ test('a half-open connection is closed when pings get no response (pitfall 36)',
   clock.pass(1000);
   await until('the connection is closed', () => heard.closed.length === 1);
   assert.match(String(heard.closed[0]), /sent nothing for 4000 ms/);
+});
+
+test('a silent peer is disconnected without a reset, so that it can still read what was sent to it', async () => {
+  const clock = new HandClock();
+  const server = createServer();
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const near = connect((server.address() as AddressInfo).port, '127.0.0.1');
+  const [[far]] = await Promise.all([once(server, 'connection'), once(near, 'connect')]);
+  server.close();
+  const resetAndDestroy = mock.method(near, 'resetAndDestroy');
+  new PeerConnection(near, new Heard(), { clock, pingIntervalMs: 1000, silenceTimeoutMs: 3500 });
+  for (let second = 0; second < 4; second++) clock.pass(1000);
+  const ending = await once(far.resume(), 'end').then(() => 'end', String);
+  assert.deepEqual([ending, resetAndDestroy.mock.callCount()], ['end', 0]);
 });
 
 test('an idle connection stays open while the peer answers pings', async () => {
