@@ -4,8 +4,8 @@ import type { RaftStatus } from '@dcache/raft';
 import { HandClock, turn } from '@dcache/testing';
 import { trackLeaderLoss } from './leader-loss.js';
 
-/** Node 1 loses leader 2 in `term`. Returns what happens until node 3 leads. */
-async function loseLeader(term: number, hasRequests: boolean, probeMs: number): Promise<string[]> {
+/** Node 1 loses `leader` in `term`. Returns what happens until node 3 leads. */
+async function loseLeader(term: number, hasRequests: boolean, probeMs: number, leader = 2): Promise<string[]> {
   const events: string[] = [];
   const clock = new HandClock();
   const onChange = trackLeaderLoss({
@@ -18,7 +18,7 @@ async function loseLeader(term: number, hasRequests: boolean, probeMs: number): 
     },
     clock,
   });
-  onChange({ leader: 2, term: 1 });
+  onChange({ leader, term: 1 });
   onChange({ leader: undefined, term });
   clock.pass(probeMs);
   await turn();
@@ -34,4 +34,8 @@ test('the connection to a silent leader is reset if it may hold requests, but no
 
 test('a node counts as unreachable unless another host responds promptly', async () => {
   assert.deepEqual(await loseLeader(1, false, 1_000), ['unreachable']);
+});
+
+test('a leader that steps down resets no connection', async () => {
+  assert.deepEqual(await loseLeader(1, true, 1, /* leader */ 1), []);
 });
