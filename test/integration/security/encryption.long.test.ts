@@ -125,7 +125,7 @@ async function observe(t: TestContext, isEncrypted: boolean): Promise<{ traffic:
   await Promise.all([once(subscriber, 'message'), client.publish('news', marker('message'))]);
   const worker = isEncrypted
     ? clientOf(`rediss://:${secret}@127.0.1.2:${port}`, await rootsOf(secret))
-    : clientOf(`redis://127.0.1.2:${port}`);
+    : clientOf(`redis://:${follower.password}@127.0.1.2:${port}`);
   assert.equal(await worker.echo(marker('worker')), marker('worker'));
   if (isEncrypted) {
     const caFile = join(folder, 'ca.pem');
