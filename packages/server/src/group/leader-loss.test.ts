@@ -5,12 +5,17 @@ import { HandClock, turn } from '@dcache/testing';
 import { trackLeaderLoss } from './leader-loss.js';
 
 /** Node 1 loses `leader` in `term`. Returns what happens until node 3 leads. */
-async function loseLeader(term: number, hasRequests: boolean, probeMs: number, leader = 2): Promise<string[]> {
+async function loseLeader(
+  term: number,
+  hasRequests: boolean,
+  probeMs: number,
+  { leader = 2, voters = [1, 2, 3] } = {},
+) {
   const events: string[] = [];
   const clock = new HandClock();
   const onChange = trackLeaderLoss({
     abandonedWrites: { onDown: () => {}, onUp: (wasUnreachable) => wasUnreachable && events.push('unreachable') },
-    status: () => ({ id: 1, confState: { voters: [1, 2, 3] } }) as unknown as RaftStatus,
+    status: () => ({ id: 1, confState: { voters } }) as unknown as RaftStatus,
     hasUnansweredRequests: () => hasRequests,
     links: {
       reset: (id) => events.push(`reset ${id}`),
@@ -37,5 +42,10 @@ test('a node counts as unreachable unless another host responds promptly', async
 });
 
 test('a leader that steps down resets no connection', async () => {
-  assert.deepEqual(await loseLeader(1, true, 1, /* leader */ 1), []);
+  assert.deepEqual(await loseLeader(1, true, 1, { leader: 1 }), []);
+});
+
+test('one of two voters keeps its connection, so that a paused leader still gets its leave notice', async () => {
+  assert.deepEqual(await loseLeader(1, true, 1, { voters: [1, 2] }), []);
+  assert.deepEqual(await loseLeader(1, true, 1, { voters: [2, 3] }), ['reset 2']);
 });

@@ -32,8 +32,10 @@ export function trackLeaderLoss(options: LeaderLossOptions): (change: LeaderChan
     if (term !== lost?.term) return abandonedWrites.onDown();
     abandonedWrites.onDown(electionTimeoutMs);
     const { id, confState } = status();
-    // After a partition, TCP would still deliver these requests, whether or not their clients are waiting.
-    if (lost.leader !== id && hasUnansweredRequests()) links.reset(lost.leader);
+    // After a partition, TCP would still deliver these requests, and they could undo newer writes. If the leader needs
+    // this node for its quorum, there are no newer writes.
+    const isNeededForQuorum = confState.voters.length === 2 && confState.voters.includes(id);
+    if (lost.leader !== id && !isNeededForQuorum && hasUnansweredRequests()) links.reset(lost.leader);
     // The hosts of stopped or frozen processes still respond. If one does, this node's network is working.
     lost.mayBeUnreachable = true;
     const lostAtMs = clock.monotonicMs();
