@@ -264,7 +264,7 @@ test("a node does not write a counter again because of another node's increment"
   await closeAll([a, b]);
 });
 
-/** Applies each write at once, but delays the confirmations of the writes with the given indexes until `confirm`. */
+/** Applies each write immediately. The writes with the given indexes resolve only when `confirm` is called. */
 function delayConfirmations(context: TestContext, store: MapStore, indexes: readonly number[]) {
   const set = store.set.bind(store);
   const waiting: (() => void)[] = [];
