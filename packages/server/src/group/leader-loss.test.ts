@@ -49,3 +49,7 @@ test('one of two voters keeps its connection, so that a paused leader still gets
   assert.deepEqual(await loseLeader(1, true, 1, { voters: [1, 2] }), []);
   assert.deepEqual(await loseLeader(1, true, 1, { voters: [2, 3] }), ['reset 2']);
 });
+
+test('one of four voters resets its connection, because the others can commit newer writes', async () => {
+  assert.deepEqual(await loseLeader(1, true, 1, { voters: [1, 2, 3, 4] }), ['reset 2']);
+});

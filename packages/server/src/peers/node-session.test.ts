@@ -117,3 +117,14 @@ test('an idle session is replaced before it can have expired', async () => {
   }
   assert.deepEqual(sessionsUsed, [100, 100, 100, 200]);
 });
+
+test('a session is not idle while its writes follow each other', async () => {
+  const leader = new FakeLeader();
+  const clock = new HandClock();
+  const session = new NodeSession(clock);
+  const first = await session.acquireStamp(leader.open);
+  clock.pass(100_000);
+  session.nextStamp(first);
+  clock.pass(100_000);
+  assert.equal(session.nextStamp()?.session, first.session);
+});

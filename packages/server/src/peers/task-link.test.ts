@@ -37,3 +37,15 @@ test('no state is kept for nodes that have disconnected', () => {
   for (const id of [2, 3]) link.linkDown(id);
   assert.equal(link.trackedNodes, 0);
 });
+
+test('a request counts as on its way until its connection would have been closed', () => {
+  const clock = new HandClock();
+  const log = { id: 2, leader: () => 1, leaderTerm: 1 };
+  const link = new TaskLink({ sender: { sendFrame: () => 'sent' }, log, waitForLeader: turn, clock });
+  assert.equal(link.hasSentRecently, false);
+  link.send(new Uint8Array());
+  clock.pass(4_000);
+  assert.equal(link.hasSentRecently, true);
+  clock.pass(2_000);
+  assert.equal(link.hasSentRecently, false);
+});
