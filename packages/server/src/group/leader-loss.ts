@@ -32,8 +32,8 @@ export function trackLeaderLoss(options: LeaderLossOptions): (change: LeaderChan
     if (term !== lost?.term) return abandonedWrites.onDown();
     abandonedWrites.onDown(electionTimeoutMs);
     const { id, confState } = status();
-    // After a partition, TCP would still deliver these requests, and they could undo newer writes. If the leader needs
-    // this node for its quorum, there are no newer writes.
+    // After a partition, TCP would still deliver these requests, and they could undo newer writes. A leader that needs
+    // this node for its quorum steps down instead, and the reset could make it miss this node's leave notice.
     const isNeededForQuorum = confState.voters.length === 2 && confState.voters.includes(id);
     if (lost.leader !== id && !isNeededForQuorum && hasUnansweredRequests()) links.reset(lost.leader);
     // The hosts of stopped or frozen processes still respond. If one does, this node's network is working.
