@@ -31,6 +31,7 @@ interface Joined {
   readonly cache: Cache;
   readonly clock: HandClock;
   readonly oldBus: Bus;
+  readonly bus: Bus;
 }
 
 /** Starts a node that has received the data of a filled peer, and has not opened any namespace. */
@@ -42,7 +43,8 @@ async function joined(
 ): Promise<Joined> {
   const hub = new MemoryHub();
   const clock = new HandClock();
-  const oldBus = hub.bus('old');
+  // A closing node hands its data over only if its transport can search.
+  const oldBus = Object.assign(hub.bus('old'), { search: () => {} });
   const old = await createCache({ clock, bus: oldBus });
   prepare(old);
   const bus = hub.bus('new');
@@ -51,7 +53,7 @@ async function joined(
   const cache = await createCache({ ...options, clock, bus });
   context.after(() => Promise.all([old, cache].map((node) => node.close({ timeout: 0 }))));
   await cache.ready();
-  return { old, cache, clock, oldBus };
+  return { old, cache, clock, oldBus, bus };
 }
 
 /** Lets time pass, with the messages that it causes. */
@@ -249,6 +251,36 @@ test('a node repeats the fetch for new limits if its transfer stalls', async (co
   restoreReplies!();
   await pass(clock, 8_000);
   assert.deepEqual(keysOf(cache), [10, 30, 300]);
+});
+
+test('a closing peer stays until the node has fetched the values for its new limits', async (context) => {
+  const { old, cache, clock } = await joined(context, { maxKeys: 100 });
+  // The closing peer must not receive a report from before the new limits.
+  for (let i = 0; i < 10; i++) await setImmediate();
+  cache.namespace('products', { maxKeys: 1_000 });
+  const closed = old.close();
+  await cache.ready();
+  await pass(clock, 10_000);
+  await closed;
+  assert.deepEqual(keysOf(cache), [10, 30, 300]);
+});
+
+test('the fetch for new limits does not start until the peer has caught up', async (context) => {
+  const { cache, clock, bus } = await joined(context, { maxKeys: 100 });
+  context.mock.method(bus, 'broadcast', () => {});
+  cache.delete('k0');
+  const before = cache.stats().states;
+  cache.namespace('products', { maxKeys: 1_000 });
+  await pass(clock, 10_000);
+  assert.deepEqual([keysOf(cache), cache.stats().states - before], [[9, 30, 300], 1]);
+});
+
+test('the fetch for new limits evicts nothing if the peer has more values than fit', async (context) => {
+  const { cache } = await joined(context, { maxKeys: 100 });
+  const products = cache.namespace('products', { maxKeys: 150 }).set('latest', 1);
+  const before = cache.stats().evictions;
+  await cache.ready();
+  assert.deepEqual([products.stats().keys, products.has('latest'), cache.stats().evictions], [150, true, before]);
 });
 
 test('a file loses nothing that fits the declared namespaces', async (context) => {

@@ -90,6 +90,28 @@ test('flush survives lost messages, and returns false if a peer stays silent or 
   }
 });
 
+test('flush does not wait for a peer that shuts down meanwhile', async (context) => {
+  const [hub, clock] = [new MemoryHub(), new HandClock()];
+  const bus = hub.bus('a');
+  const start = context.mock.method(bus, 'start');
+  const caches = [await createCache({ clock, bus }), await createCache({ clock, bus: hub.bus('b') })];
+  context.after(() => Promise.all(caches.map((cache) => cache.close({ timeout: 0 }))));
+  context.mock.method(hub, 'deliver', () => {});
+  let result: boolean | undefined;
+  void caches[0]!
+    .set('k', 1)
+    .flush({ peers: true })
+    .then((isConfirmed) => {
+      result = isConfirmed;
+    });
+  // The hub reports every departure as a failure.
+  const [handlers] = start.mock.calls[0]!.arguments;
+  handlers.peers([]);
+  handlers.member('member-leave', { id: 'b', address: '' });
+  await passUntil(clock, 'flush has returned', () => result !== undefined, { stepMs: 100 });
+  assert.equal(result, true);
+});
+
 test("flush also waits for a peer's changes that this node has seen, such as the result of an update", async (context) => {
   const hub = new MemoryHub();
   const clock = new HandClock();
