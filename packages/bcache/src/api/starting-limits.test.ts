@@ -253,6 +253,21 @@ test('a node repeats the fetch for new limits if its transfer stalls', async (co
   assert.deepEqual(keysOf(cache), [10, 30, 300]);
 });
 
+test('a new node copies the state of a full peer that sets limits while it joins', async (context) => {
+  const [hub, clock] = [new MemoryHub(), new HandClock()];
+  const old = await createCache({ maxKeys: 100, clock, bus: hub.bus('old') });
+  for (let i = 0; i < 120; i++) old.set(`k${i}`, i);
+  const loss = context.mock.method(hub, 'deliver', () => {});
+  const opening = createCache({ maxKeys: 100, clock, bus: hub.bus('new') });
+  await until('the node is a member', () => old.members().length === 2);
+  old.namespace('tenant', { maxKeys: 10 });
+  loss.mock.restore();
+  await pass(clock, 10_000);
+  const cache = await opening;
+  context.after(() => Promise.all([old, cache].map((node) => node.close({ timeout: 0 }))));
+  assert.equal(cache.stats().keys, 100);
+});
+
 test('a closing peer stays until the node has fetched the values for its new limits', async (context) => {
   const { old, cache, clock } = await joined(context, { maxKeys: 100 });
   // The closing peer must not receive a report from before the new limits.
