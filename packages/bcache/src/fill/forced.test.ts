@@ -3,9 +3,10 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { HandClock, turn, until } from '@dcache/testing';
-import { closeAll, local, pair } from '#test/local.js';
+import { closeAll, connected, local, pair } from '#test/local.js';
 import { MapStore } from '#test/map-store.js';
 import { Source } from '#test/source.js';
+import { MemoryHub } from '../bus/memory-bus.js';
 
 const forced = { forceRefresh: true };
 
@@ -187,6 +188,18 @@ test('the result of a forced refresh reaches the peers without waiting for a tic
   await a.getOrSet('k', () => 'new', forced);
   await until('b has the value', () => b.get('k') === 'new');
   await closeAll([a, b]);
+});
+
+test('the results of a forced batch reach the peers in one message', async (context) => {
+  const hub = new MemoryHub();
+  const [a, b] = await connected<string>(['a', 'b'], { clock: new HandClock() }, hub);
+  await a!.flush({ peers: true });
+  const keys = Array.from({ length: 100 }, (_, i) => `k${i}`);
+  const deliver = context.mock.method(hub, 'deliver');
+  await a!.getOrSetMany(keys, (missing) => new Map(missing.map((key) => [key, 'new'])), forced);
+  await until('b has the values', () => b!.stats().keys === keys.length);
+  assert.ok(deliver.mock.callCount() < 10);
+  await closeAll([a!, b!]);
 });
 
 test("a copy of a filler's context has all its members", async () => {
