@@ -69,3 +69,11 @@ test('requests wait for a starting node, on their own timeout, unless the start 
     assert.equal(clock.pendingTimers, 0);
   }
 });
+
+test('a starting node that is suspended rejects requests immediately', async () => {
+  const gate = new RequestGate({} as RequestTarget, { defaultTtlMs: 0, maxValueBytes: 100 }, () => {});
+  gate.holdUntilOpen(new HandClock(), 5_000);
+  gate.suspend('this node is a standby');
+  const outcome = gate.read(key).catch(({ code }) => code);
+  assert.equal(await Promise.race([outcome, turn().then(() => 'still waiting')]), 'no-leader');
+});

@@ -17,3 +17,16 @@ test('a client that leaves while its write is pending is reported once, however 
   clock.pass(1_000);
   assert.deepEqual(reports, [[2, 1_000]]);
 });
+
+test('only a write that succeeds while its client is connected counts as a check of the connection', () => {
+  for (const outcome of ['succeeded', 'failed', 'left']) {
+    const clock = new HandClock();
+    const callers = new WaitingCallers(clock, () => {});
+    const caller = new ConnectionCaller({ destroyed: false }, clock);
+    callers.add(1, caller);
+    clock.pass(1_000);
+    if (outcome === 'left') caller.end();
+    callers.end(1, /* hasSucceeded */ outcome !== 'failed');
+    assert.equal(callers.add(2, caller), outcome === 'succeeded' ? 0 : 1_000, outcome);
+  }
+});
