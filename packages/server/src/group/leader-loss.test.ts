@@ -9,7 +9,7 @@ async function loseLeader(
   term: number,
   hasRequests: boolean,
   probeMs: number,
-  { leader = 2, voters = [1, 2, 3] } = {},
+  { leader = 2, voters = [1, 2, 3], hasWitness = false } = {},
 ) {
   const events: string[] = [];
   const clock = new HandClock();
@@ -17,6 +17,7 @@ async function loseLeader(
     abandonedWrites: { onDown: () => {}, onUp: (wasUnreachable) => wasUnreachable && events.push('unreachable') },
     status: () => ({ id: 1, confState: { voters } }) as unknown as RaftStatus,
     hasUnansweredRequests: () => hasRequests,
+    hasWitness,
     links: {
       reset: (id) => events.push(`reset ${id}`),
       probeHost: () => new Promise((resolve) => clock.after(probeMs, () => resolve(true))),
@@ -52,4 +53,8 @@ test('one of two voters keeps its connection, so that a paused leader still gets
 
 test('one of four voters resets its connection, because the others can commit newer writes', async () => {
   assert.deepEqual(await loseLeader(1, true, 1, { voters: [1, 2, 3, 4] }), ['reset 2']);
+});
+
+test('one of two voters resets its connection if the backup lets the leader continue alone', async () => {
+  assert.deepEqual(await loseLeader(1, true, 1, { voters: [1, 2], hasWitness: true }), ['reset 2']);
 });

@@ -13,13 +13,15 @@ export interface LeaderLossOptions {
   readonly status: () => Pick<RaftStatus, 'id' | 'confState'>;
   /** Whether writes or tasks may still be on their way to the leader. */
   readonly hasUnansweredRequests: () => boolean;
+  /** Whether a backup lets one of two voters continue alone. */
+  readonly hasWitness: boolean;
   readonly links: Pick<Peers, 'reset' | 'probeHost'>;
   readonly clock: Pick<Clock, 'monotonicMs'>;
 }
 
 /** Returns a listener for leader changes that keeps abandoned writes out of the log. */
 export function trackLeaderLoss(options: LeaderLossOptions): (change: LeaderChange) => void {
-  const { abandonedWrites, status, hasUnansweredRequests, links, clock } = options;
+  const { abandonedWrites, status, hasUnansweredRequests, hasWitness, links, clock } = options;
   let last: { readonly leader: number; readonly term: number; mayBeUnreachable: boolean } | undefined;
   return ({ leader, term }) => {
     if (leader !== undefined) {
@@ -34,7 +36,7 @@ export function trackLeaderLoss(options: LeaderLossOptions): (change: LeaderChan
     const { id, confState } = status();
     // After a partition, TCP would still deliver these requests, and they could undo newer writes. A leader that needs
     // this node for its quorum steps down instead, and the reset could make it miss this node's leave notice.
-    const isNeededForQuorum = confState.voters.length === 2 && confState.voters.includes(id);
+    const isNeededForQuorum = !hasWitness && confState.voters.length === 2 && confState.voters.includes(id);
     if (lost.leader !== id && !isNeededForQuorum && hasUnansweredRequests()) links.reset(lost.leader);
     // The hosts of stopped or frozen processes still respond. If one does, this node's network is working.
     lost.mayBeUnreachable = true;
