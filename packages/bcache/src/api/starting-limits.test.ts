@@ -237,6 +237,32 @@ test('a frozen peer delays ready by five seconds, and supplies its values when i
   assert.deepEqual(keysOf(cache), [10, 30, 300]);
 });
 
+test('ready stops waiting for the values of a peer that leaves', async (context) => {
+  const { old, cache, oldBus } = await joined(context, { maxKeys: 100 });
+  context.mock.method(oldBus, 'send', () => {});
+  await setImmediate();
+  cache.namespace('products', { maxKeys: 1_000 });
+  const ready = cache.ready().then(() => true);
+  await old.close({ timeout: 0 });
+  assert.equal(await Promise.race([ready, setImmediate(false)]), true);
+});
+
+test('ready waits at most 100 seconds for a peer that replies but does not catch up', async (context) => {
+  const { cache, clock, bus, oldBus } = await joined(context, { maxKeys: 100 });
+  const send = oldBus.send.bind(oldBus);
+  context.mock.method(bus, 'broadcast', () => {});
+  context.mock.method(oldBus, 'send', (...args: Parameters<Bus['send']>) => {
+    if (args[1][0] !== MessageType.pull) send(...args);
+  });
+  cache.delete('k0');
+  cache.namespace('products', { maxKeys: 1_000 });
+  const ready = cache.ready().then(() => true);
+  await pass(clock, topUpMs - 1_000);
+  assert.equal(await Promise.race([ready, setImmediate(false)]), false);
+  await pass(clock, 2_000);
+  assert.equal(await Promise.race([ready, setImmediate(false)]), true);
+});
+
 test('a node repeats the fetch for new limits if its transfer stalls', async (context) => {
   const { cache, clock, oldBus } = await joined(context, { maxKeys: 100 });
   let restoreReplies: (() => void) | undefined;

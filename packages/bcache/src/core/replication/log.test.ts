@@ -31,6 +31,16 @@ test('above its limit, the log drops the oldest batches and reports the first av
   assert.equal(log.range('a/1', 1, 5, 1e6).length, 0);
 });
 
+test('a trim spares the batches that have arrived since the previous one', () => {
+  const log = new UpdateLog(1e6);
+  const confirmed = new Map([['a/1', 2]]);
+  log.add(batch('a/1', 1, 1));
+  log.trim(confirmed, 0);
+  log.add(batch('a/1', 2, 1));
+  log.trim(confirmed, 0);
+  assert.equal(log.reach('a/1', 2), 2);
+});
+
 test('a range does not extend across a gap', () => {
   const log = new UpdateLog(1e6);
   log.add(batch('a/1', 1, 2));
