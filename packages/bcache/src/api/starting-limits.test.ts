@@ -316,6 +316,20 @@ test('the fetch for new limits does not start until the peer has caught up', asy
   assert.deepEqual([keysOf(cache), cache.stats().states - before], [[9, 30, 300], 1]);
 });
 
+test('the fetch for new limits takes a few messages for each peer', async (context) => {
+  const [hub, clock] = [new MemoryHub(), new HandClock()];
+  const nodes: Cache[] = [];
+  for (let i = 0; i < 10; i++) nodes.push(await createCache({ maxKeys: 10, clock, bus: hub.bus(`n${i}`) }));
+  context.after(() => Promise.all(nodes.map((node) => node.close({ timeout: 0 }))));
+  const cache = nodes[0]!;
+  for (let i = 0; i < 20; i++) cache.set(`k${i}`, i);
+  await cache.flush({ peers: true });
+  const deliver = context.mock.method(hub, 'deliver');
+  cache.namespace('tenant', { maxKeys: 10 });
+  await cache.ready();
+  assert.ok(deliver.mock.callCount() < 10 * nodes.length);
+});
+
 test('the fetch for new limits evicts nothing if the peer has more values than fit', async (context) => {
   const { cache } = await joined(context, { maxKeys: 100 });
   const products = cache.namespace('products', { maxKeys: 150 }).set('latest', 1);

@@ -88,6 +88,12 @@ export function completeRefetch(context: ReplicatorContext, receiver: StateRecei
   }
 }
 
+/** Returns the peer to ask after `previous`. If it does not reply, the next exchange of positions asks them all. */
+export function nextRefetchPeer({ peers, refetches }: ReplicatorContext, previous: string): string | undefined {
+  const start = peers.indexOf(previous) + 1;
+  return [...peers.slice(start), ...peers.slice(0, start)].find((peer) => refetches.has(peer));
+}
+
 /** Gives up on the peers that have not supplied their values in time. */
 export function expireRefetches({ refetches, monotonicMs: nowMs }: ReplicatorContext): void {
   for (const [peer, { sinceMs }] of refetches) if (nowMs - sinceMs > topUpMs) refetches.delete(peer);
