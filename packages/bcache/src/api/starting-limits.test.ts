@@ -338,6 +338,24 @@ test('the fetch for new limits evicts nothing if the peer has more values than f
   assert.deepEqual([products.stats().keys, products.has('latest'), cache.stats().evictions], [150, true, before]);
 });
 
+test('the fetch for new limits starts although the peer reports only a sample of the departed nodes', async (context) => {
+  const [hub, clock] = [new MemoryHub(), new HandClock()];
+  const old = await createCache({ clock, deletionDelay: '10s', bus: hub.bus('old') });
+  fill(old);
+  for (let i = 0; i < 65; i++) {
+    const node = await createCache({ clock, bus: hub.bus(`n${i}`) });
+    await node.set('last', i).flush({ peers: true });
+    await node.close({ timeout: 0 });
+  }
+  const cache = await createCache({ maxKeys: 100, clock, bus: hub.bus('new') });
+  context.after(() => Promise.all([old, cache].map((node) => node.close({ timeout: 0 }))));
+  // The old node now treats all 65 as departed, and the new one does not yet.
+  await pass(clock, 15_000);
+  cache.namespace('products', { maxKeys: 1_000 });
+  await pass(clock, 10_000);
+  assert.equal(cache.namespace('products').stats().keys, 300);
+});
+
 test('a file loses nothing that fits the declared namespaces', async (context) => {
   const directory = await mkdtemp(join(tmpdir(), 'bcache-limits-'));
   context.after(() => rm(directory, { recursive: true }));

@@ -10,9 +10,9 @@
 import type { Limits } from '../memory/budget.js';
 import type { Space } from '../memory/space.js';
 import type { ReplicatorContext } from './context.js';
-import { type PositionEntry, StateReach } from './message.js';
+import { departedUpdateCount, type PositionEntry, StateReach } from './message.js';
 import { coversPositions } from './positions.js';
-import { requestAllPositions, requestState } from './send.js';
+import { maxDepartedOrigins, requestAllPositions, requestState } from './send.js';
 import { idleTimeoutMs, type Refetch, type StateReceiver } from './state-transfer.js';
 import { isClearlyMore, topUpMs } from './top-up.js';
 
@@ -64,9 +64,17 @@ export function refetchFrom(context: ReplicatorContext, peer: string, entries: r
   if (refetch === undefined) return;
   refetch.awaitedUntilMs = context.monotonicMs + idleTimeoutMs;
   const canReceive = context.isReady && !context.isStale && context.receiver === undefined;
-  if (!canReceive || !coversPositions(entries, refetch.positions)) return;
+  if (!canReceive || isBehind(entries, refetch)) return;
   context.refetches.delete(peer);
   requestState(context, peer, { isTopUp: true, refetch });
+}
+
+/** A report may list only a sample of the departed origins. The start of a transfer lists all, and is checked again. */
+function isBehind(entries: readonly PositionEntry[], { positions }: Refetch): boolean {
+  const departed = entries.filter((entry) => entry.seen === 0 && departedUpdateCount(entry) > 0);
+  const origins = new Set(entries.map(({ origin }) => origin));
+  const isSample = departed.length >= maxDepartedOrigins;
+  return !coversPositions(entries, isSample ? positions.filter(({ origin }) => origins.has(origin)) : positions);
 }
 
 /**

@@ -99,7 +99,7 @@ export function sendPositions(
 }
 
 /** Maximum number of departed origins per message. */
-const maxDepartedOrigins = 64;
+export const maxDepartedOrigins = 64;
 
 /**
  * Returns the positions of departed origins, or a random subset if there are too many. Their updates are no longer in
