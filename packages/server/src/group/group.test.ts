@@ -21,7 +21,12 @@ import { Group } from './group.js';
 import type { Links, PartOptions } from './group-options.js';
 
 /** A node that will bootstrap a cluster. A node of the oldest supported version waits in gossip, unless `isAlone`. */
-function newGroup(clock: Clock, isAlone: boolean, options: Pick<PartOptions, 'checkWrite' | 'outage'> = {}): Group {
+function newGroup(
+  clock: Clock,
+  isAlone: boolean,
+  options: Pick<PartOptions, 'checkWrite' | 'outage'> = {},
+  backup?: string,
+): Group {
   const identity = new ByteWriter();
   writeIdentity(identity, { name: 'founder', rpcAddr: 'founder:9200' });
   const tags = new Map(Object.entries({ raft_id: '2', cluster: 'c', rpc_addr: 'old:9200' }));
@@ -33,10 +38,11 @@ function newGroup(clock: Clock, isAlone: boolean, options: Pick<PartOptions, 'ch
     sendFrame: nothing,
     ensureConnected: () => true,
     reset: () => {},
+    probeHost: async () => true,
     featureOf: () => oldestLevel,
   };
   return new Group({
-    settings: resolveOptions({ id: 'founder', http: true }),
+    settings: resolveOptions({ id: 'founder', http: true, ...(backup ? { backup } : {}) }),
     localNode: {
       openLog: { storage: new MemoryStorage(), raftId: 1, cluster: 'c' },
       serf: { members: () => (isAlone ? [] : [{ name: 'old', status: 'alive', tags } as unknown as Member]) },
@@ -200,5 +206,27 @@ test('after a read of either kind, a node keeps its entries while it installs a 
     assert.equal(group.stateMachine.hasReaders(), false);
     await read(group);
     assert.equal(group.stateMachine.hasReaders(), true);
+  }
+});
+
+test('one of two voters resets its connection to a silent leader only if a backup is configured', async (t) => {
+  for (const backup of [undefined, 'file:///backup']) {
+    const group = newGroup(systemClock, true, {}, backup);
+    const attach = t.mock.method(group.log, 'attach');
+    try {
+      await group.start(true);
+      const status = group.log.status();
+      const twoVoters = { ...status, confState: { ...status.confState, voters: [1, 2] } };
+      const statusMock = t.mock.method(group.log, 'status', () => twoVoters);
+      t.mock.getter(group.forwarder, 'inFlight', () => 1);
+      const reset = t.mock.method(group.links, 'reset');
+      const [node] = attach.mock.calls[0]!.arguments;
+      for (const leader of [2, undefined]) node.emit('leader-change', { leader, term: status.term });
+      statusMock.mock.restore();
+      assert.equal(reset.mock.callCount(), backup ? 1 : 0);
+    } finally {
+      group.stopTasks();
+      await group.stop();
+    }
   }
 });
