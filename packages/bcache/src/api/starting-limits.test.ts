@@ -330,6 +330,24 @@ test('the fetch for new limits takes a few messages for each peer', async (conte
   assert.ok(deliver.mock.callCount() < 10 * nodes.length);
 });
 
+test('the fetch for new limits passes over a frozen peer once, not after each transfer', async (context) => {
+  const [hub, clock] = [new MemoryHub(), new HandClock()];
+  const nodes: Cache[] = [];
+  for (let i = 0; i < 6; i++) nodes.push(await createCache({ maxKeys: 10, clock, bus: hub.bus(`n${i}`) }));
+  context.after(() => Promise.all(nodes.map((node) => node.close({ timeout: 0 }))));
+  const cache = nodes[0]!;
+  for (let i = 0; i < 20; i++) cache.set(`k${i}`, i);
+  await cache.flush({ peers: true });
+  const deliver = hub.deliver.bind(hub);
+  context.mock.method(hub, 'deliver', (from: string, to: string, bytes: Uint8Array) => {
+    if (from !== 'n1' && to !== 'n1') deliver(from, to, bytes);
+  });
+  const before = cache.stats().states;
+  cache.namespace('tenant', { maxKeys: 10 });
+  for (let i = 0; i < 100; i++) await setImmediate();
+  assert.equal(cache.stats().states - before, 4);
+});
+
 test('the fetch for new limits evicts nothing if the peer has more values than fit', async (context) => {
   const { cache } = await joined(context, { maxKeys: 100 });
   const products = cache.namespace('products', { maxKeys: 150 }).set('latest', 1);
@@ -354,6 +372,33 @@ test('the fetch for new limits starts although the peer reports only a sample of
   cache.namespace('products', { maxKeys: 1_000 });
   await pass(clock, 10_000);
   assert.equal(cache.namespace('products').stats().keys, 300);
+});
+
+test('a peer that reports a sample of the departed nodes supplies no values while it is behind', async (context) => {
+  const [hub, clock] = [new MemoryHub(), new HandClock()];
+  const old = await createCache({ clock, deletionDelay: '10s', bus: hub.bus('old') });
+  for (let i = 0; i < 64; i++) {
+    const node = await createCache({ clock, bus: hub.bus(`n${i}`) });
+    await node.set('last', i).flush({ peers: true });
+    await node.close({ timeout: 0 });
+  }
+  fill(old);
+  const cache = await createCache({ maxKeys: 100, clock, bus: hub.bus('new') });
+  context.after(() => Promise.all([old, cache].map((node) => node.close({ timeout: 0 }))));
+  await pass(clock, 15_000);
+  // The old node learns nothing about the new one's updates, but still serves its requests.
+  const deliver = hub.deliver.bind(hub);
+  const loss = context.mock.method(hub, 'deliver', (from: string, to: string, bytes: Uint8Array) => {
+    if (from === 'old' || (bytes[0] !== MessageType.updates && bytes[0] !== MessageType.positions))
+      deliver(from, to, bytes);
+  });
+  const products = cache.set('own', 1).namespace('products', { maxKeys: 1_000 });
+  const [{ keys }, { states }] = [products.stats(), cache.stats()];
+  await pass(clock, 5_000);
+  assert.deepEqual([products.stats().keys, cache.stats().states > states], [keys, true]);
+  loss.mock.restore();
+  await pass(clock, 10_000);
+  assert.equal(products.stats().keys, 300);
 });
 
 test('a file loses nothing that fits the declared namespaces', async (context) => {

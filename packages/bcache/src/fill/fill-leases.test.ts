@@ -240,6 +240,17 @@ test('a lease that is granted to a late copy of a request does not block the oth
   assert.equal(two.answer, 'granted');
 });
 
+test('a repeated grant does not return a lease that is in use', async () => {
+  const desks = new Coordinators(names);
+  const one = desks.ask(first);
+  desks.wire.push(desks.wire[0]!);
+  desks.deliver();
+  const two = desks.ask(second);
+  desks.deliver();
+  await turn();
+  assert.deepEqual([one.answer, two.answer], ['granted', undefined]);
+});
+
 test('a write to the store keeps waiting for a slow holder, unlike a fill', async () => {
   for (const space of ['', tierLeasePrefix]) {
     const desks = new Coordinators(names);

@@ -90,6 +90,28 @@ test('flush survives lost messages, and returns false if a peer stays silent or 
   }
 });
 
+test('flush stops asking a silent peer when it has returned', async (context) => {
+  const [hub, clock] = [new MemoryHub(), new HandClock()];
+  const caches = await connected<number>(['a', 'b'], { clock }, hub);
+  context.after(() => Promise.all(caches.map((cache) => cache.close({ timeout: 0 }))));
+  const deliver = context.mock.method(hub, 'deliver', () => {});
+  let result: boolean | undefined;
+  void caches[0]!
+    .set('k', 1)
+    .flush({ peers: true })
+    .then((isConfirmed) => {
+      result = isConfirmed;
+    });
+  await passUntil(clock, 'flush has returned', () => result !== undefined, { stepMs: 100 });
+  deliver.mock.resetCalls();
+  for (let i = 0; i < 30; i++) {
+    clock.pass(100);
+    await turn();
+  }
+  // Each node still exchanges positions about once a second.
+  assert.ok(deliver.mock.callCount() <= 10);
+});
+
 test('flush does not wait for a peer that shuts down meanwhile', async (context) => {
   const [hub, clock] = [new MemoryHub(), new HandClock()];
   const bus = hub.bus('a');
