@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
-import { until } from '@dcache/testing';
+import { turn, until } from '@dcache/testing';
 import { connected, local } from '#test/local.js';
 
 test('with timeout, an expired value is returned if the filler takes longer, and the filler continues', async () => {
@@ -100,5 +100,20 @@ test('if a newer value was set during a fill, the waiting nodes get the newer on
   a!.set('k', 'newer');
   finish('filled');
   assert.deepEqual([await filling, await waiting, a!.get('k')], ['filled', 'newer', 'newer']);
+  await Promise.all([a!.close(), b!.close()]);
+});
+
+test('a filler that fails after its caller has aborted causes no unhandled rejection, whenever the abort comes', async () => {
+  const [a, b] = await connected<string>(['a', 'b']);
+  const filler = () => turn().then(() => Promise.reject(new Error('the database is down')));
+  // Each node coordinates some of the keys.
+  for (let i = 0; i < 60; i++) {
+    const leaving = new AbortController();
+    const result = a!.getOrSet(`k${i}`, filler, { signal: leaving.signal });
+    for (let microtasks = i % 10; microtasks > 0; microtasks--) await undefined;
+    leaving.abort(new Error('went away'));
+    await assert.rejects(result, /went away/);
+    await turn();
+  }
   await Promise.all([a!.close(), b!.close()]);
 });
