@@ -4,6 +4,7 @@ import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { local } from '#test/local.js';
 import { Pool } from '#test/pool.js';
+import { toSpanMs } from './arguments/duration.js';
 import type { Cache } from './cache.js';
 import { detachedCopy } from './value/own-text.js';
 
@@ -63,6 +64,15 @@ test('the history of small updates takes no more memory than its limit', () => {
   }
   const bytesPerNode = (usedBytes() - before) / pool.replicas.size;
   assert.ok(bytesPerNode < 1.15 * logBytes, `${bytesPerNode} bytes`);
+});
+
+test('durations that differ in each call do not accumulate', () => {
+  collect();
+  const before = getHeapStatistics().used_heap_size;
+  for (let i = 0; i < 50_000; i++) toSpanMs(`${i}s`, 'grace');
+  collect();
+  const bytes = getHeapStatistics().used_heap_size - before;
+  assert.ok(bytes < 1_000_000, `${bytes} bytes`);
 });
 
 test('tags count towards maxBytes', async () => {

@@ -159,6 +159,36 @@ test('the bus leaves a former primary once the endpoint has moved, although its 
   assert.deepEqual([a.events, memberCounts(a, b), former.connections.size], [['member-join b'], [2, 2], 0]);
 });
 
+test('the bus leaves a former primary although the first Sentinel is silent', async () => {
+  const pool = new Pool();
+  const former = pool.server;
+  const firstSentinel = new FakeServer();
+  const client = new FakeClient(
+    ({ sentinels }) => (firstSentinel.state === 'silent' && sentinels![0]!.host === 's0' ? firstSentinel : pool.server),
+    { sentinels: [{ host: 's0' }, { host: 's1' }] },
+  );
+  const a = await pool.start('a', client);
+  firstSentinel.state = 'silent';
+  former.role = 'slave';
+  pool.server = new FakeServer();
+  const b = await pool.start('b');
+  // The first check and the first attempt to connect both start with the silent Sentinel.
+  await pool.pass(20);
+  assert.deepEqual([memberCounts(a, b), former.connections.size, firstSentinel.connections.size], [[2, 2], 0, 0]);
+});
+
+test('a bus that stops while it checks a silent server closes those connections too', async () => {
+  const pool = new Pool();
+  const { bus } = await pool.start('a');
+  pool.server.role = 'slave';
+  pool.server = new FakeServer();
+  pool.server.state = 'silent';
+  await pool.pass(5);
+  assert.notEqual(pool.server.connections.size, 0);
+  await bus.stop(0);
+  assert.equal(pool.server.connections.size, 0);
+});
+
 test("the bus follows the application's client to another server, and stays if it is the same server", async () => {
   const pool = new Pool();
   const client = pool.client();

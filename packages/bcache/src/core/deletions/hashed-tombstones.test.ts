@@ -90,3 +90,16 @@ test('after an eviction, expiry or deletion, an older version that arrives late 
     { numRuns: 500 },
   );
 });
+
+test('a tombstone that moves to the overflow keeps its rank', () => {
+  // In the first order, a stored tombstone is displaced. In the second, the new one does not fit.
+  for (const hashes of [
+    [1, 2, 3, 4, 5],
+    [5, 4, 3, 2, 1],
+  ]) {
+    const table = new HashedTombstones(4);
+    table.keepOverflow();
+    for (const hash of hashes) table.add(hash, 10 * hash, hash);
+    assert.deepEqual([table.evidence(1, 10, 0), table.evidence(1, 10, 1)], ['later', 'none']);
+  }
+});
