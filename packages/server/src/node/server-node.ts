@@ -92,15 +92,12 @@ export class ServerNode {
     };
     this.#isCaughtUp = createReadinessCheck(group, () => this.lifecycle.isServing && !this.member.isStandby, clock);
     this.diagnostics = this.#createDiagnostics(context);
-    // The reporter logs why the node is not ready. Treat a node that is restoring or on standby as ready here, because
-    // the backup already logs the reason.
-    const needsNoReport = (): boolean =>
-      this.diagnostics.isReady || (backup?.failover.view().state ?? 'active') !== 'active';
     this.#readiness = new ReadinessReporter({
       ...nodeContext,
       localNode,
       group,
-      isReady: needsNoReport,
+      isReady: () => this.diagnostics.isReady,
+      isWaitingForBackup: () => (backup?.failover.view().state ?? 'active') !== 'active',
       isStopping: () => this.lifecycle.isLeaving,
       whyUnavailable: () => backup?.availability.reason,
     });

@@ -17,6 +17,7 @@ interface Situation {
   isMember?: boolean;
   hasLeader?: boolean;
   isReady?: boolean;
+  isWaitingForBackup?: boolean;
   isStopping?: boolean;
 }
 
@@ -44,6 +45,7 @@ function make(situation: Situation) {
       quorum: { fault: situation.quorumFault },
     },
     isReady: () => situation.isReady ?? false,
+    isWaitingForBackup: () => situation.isWaitingForBackup ?? false,
     isStopping: () => situation.isStopping ?? false,
     whyUnavailable: () => undefined,
     clock,
@@ -195,4 +197,13 @@ test('one line gives the reason when a node stops being ready, unless that is br
     'no longer ready: it has no leader; gossip has discovered n2 (failed)',
     'ready again after 10 s',
   ]);
+});
+
+test('a node that joins after a standby does not report that it is no longer ready', () => {
+  const situation = { bootstrap: true, isWaitingForBackup: true, isMember: true, hasLeader: true };
+  const { clock, said } = make(situation);
+  clock.pass(2 * firstWarningDelayMs);
+  situation.isWaitingForBackup = false;
+  clock.pass(5_000);
+  assert.deepEqual(said, []);
 });

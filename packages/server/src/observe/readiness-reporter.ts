@@ -19,8 +19,9 @@ export interface ReadinessReporterOptions {
   };
   readonly group: Pick<Group, 'isMember' | 'hasLeader'> &
     Partial<Pick<Group, 'log' | 'health'>> & { readonly quorum: Pick<QuorumWatch, 'fault'> };
-  /** Nothing is reported while this returns true. */
   readonly isReady: () => boolean;
+  /** Whether the node is restoring or on standby. The backup logs that, so nothing is reported meanwhile. */
+  readonly isWaitingForBackup: () => boolean;
   /** Whether the node is shutting down, which has its own log lines. */
   readonly isStopping: () => boolean;
   /** Why the node may not serve its data, because of the backup. */
@@ -83,13 +84,14 @@ export class ReadinessReporter {
   }
 
   #poll(): void {
-    const { settings, clock, logger, isReady, isStopping } = this.#options;
+    const { settings, clock, logger, isWaitingForBackup, isStopping } = this.#options;
     const nowMs = clock.monotonicMs();
-    if (isReady()) {
+    const isReady = this.#options.isReady();
+    if (isReady || isWaitingForBackup()) {
       if (this.#hasLoggedChange)
         logger.info({ id: settings.id }, `ready again after ${Math.round((nowMs - this.#lastReadyAtMs) / 1_000)} s`);
       this.#hasLoggedChange = false;
-      this.#unreadyPolls = 0;
+      if (isReady || this.#unreadyPolls !== undefined) this.#unreadyPolls = 0;
       this.#lastReadyAtMs = nowMs;
       this.#logAfterMs = firstWarningDelayMs;
       return;
