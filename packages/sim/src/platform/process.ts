@@ -56,7 +56,9 @@ export class VirtualProcess {
     monotonicMs: () => this.#monotonicMs(),
     // The time of day comes from other machines, so the clock rate does not affect it.
     wallMs: () => 1_700_000_000_000 + this.#nowMs + this.#wallOffsetMs,
-    after: (delayMs, run) => this.#scheduler.after(delayMs / this.#rate, () => this.post(run)),
+    // A shorter delay would not advance the clock, so code that waits for the rest of a deadline would loop forever.
+    after: (delayMs, run) =>
+      this.#scheduler.after(delayMs > 0 ? Math.max(delayMs / this.#rate, roundingMs) : delayMs, () => this.post(run)),
     every: (intervalMs, run) => {
       let cancel = (): void => {};
       let isDue = false;
