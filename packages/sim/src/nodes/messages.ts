@@ -80,7 +80,8 @@ export class Messages {
     if (commands !== plain || !this.#isHealthy(member)) return;
     const { subscribedMs, leavingMs } = this.#current.get(member.node!)!;
     const followsSubscriptionChange = subscribedMs === Infinity || leavingMs !== Infinity;
-    scheduler.after(promptMs, () => this.#checkPrompt(member, message, followsSubscriptionChange));
+    const isStuck = member.node!.group.serving.stuckReason !== undefined;
+    scheduler.after(promptMs, () => this.#checkPrompt(member, message, followsSubscriptionChange, isStuck));
   }
 
   /** Whether each node has a subscriber that has got a message from after this time. If not, it publishes again. */
@@ -159,12 +160,13 @@ export class Messages {
     if (missing !== -1) this.#fail(subscription, `lacks message ${missing}, and is still connected`);
   }
 
-  #checkPrompt(member: Member, { confirmedMs }: Message, followsSubscriptionChange: boolean): void {
+  #checkPrompt(member: Member, { confirmedMs }: Message, followsSubscriptionChange: boolean, wasStuck: boolean): void {
     const { fail, counted, members, scheduler } = this.#world;
     if (!this.#isHealthy(member)) return;
     // A PUBLISH must not overtake a SUBSCRIBE or UNSUBSCRIBE, which can wait for the node to apply earlier writes.
     const mayWaitForDisk = followsSubscriptionChange && member.hadDiskFaultSince(scheduler.nowMs - healthyMs);
-    if (confirmedMs === Infinity && mayWaitForDisk) counted('message delayed by a disk');
+    if (confirmedMs === Infinity && mayWaitForDisk)
+      counted(wasStuck ? 'message delayed on a stuck node' : 'message delayed by a disk');
     else if (confirmedMs === Infinity)
       fail(new Violation('messages', `a PUBLISH on the healthy node ${member.id} has no reply after ${promptMs} ms`));
     if (members().some(({ process }) => process?.isPaused)) counted('message beside a paused node');

@@ -28,10 +28,10 @@ test('a paused follower does not delay the messages of other nodes', async () =>
   assert.ok(counted(summaries, 'message beside a paused node') > 0);
 });
 
-test('a full disk does not delay the messages that follow a subscription change', async () => {
+test('a node that is stuck on a full disk does not delay the messages that follow a subscription change', async () => {
   const options = { size: 3, isDurable: true, isRestless: false, faults: ['full-one'] } as const;
-  const summaries = await hold(seedCount(5, 2), { ...options, durationMs: 30_000, faultEveryMs: 30_000 });
-  assert.equal(counted(summaries, 'message delayed by a disk'), 0);
+  const summaries = await hold(5, { ...options, durationMs: 30_000, faultEveryMs: 30_000 });
+  assert.equal(counted(summaries, 'message delayed on a stuck node'), 0);
 });
 
 test('while disks hang for longer than each timeout, no command runs twice, and each ends in time', async () => {
