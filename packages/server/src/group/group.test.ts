@@ -194,7 +194,7 @@ test('a server with another member drops an abandoned write, and an embedded nod
 test('after a read of either kind, a node keeps its entries while it installs a snapshot', async (t) => {
   for (const read of [
     ({ router }: Group) => router.reader.findLocal(),
-    ({ router }: Group) => router.reader.barrier(),
+    ({ router }: Group) => router.reader.barrier(/* failsFast */ false),
   ]) {
     const group = newGroup(systemClock, true);
     t.after(() => {
