@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ServerInfo } from '@dcache/protocol';
+import { NotAppendedError } from '@dcache/protocol/commands';
 import type { CacheStateMachine } from '@dcache/state';
+import { make } from '#test/router.js';
 import type { LogTime } from '../log/log-time.js';
 import type { ChangeFeed } from '../watch/change-feed.js';
 import { Requests } from './requests.js';
 import type { Router } from './router.js';
 import type { TaskRunner } from './task-runner.js';
 
-test('a node that has just joined does not return an incomplete list of members', () => {
-  const state = { members: [{ id: 'n1' }] as unknown as ServerInfo[], isComplete: false };
-  const router = { servers: () => state.members, knowsMembers: () => state.isComplete } as unknown as Router;
+function newRequests(router: Router): Requests {
   const none = undefined as unknown;
-  const requests = new Requests(
+  return new Requests(
     router,
     none as CacheStateMachine,
     none as LogTime,
@@ -21,10 +21,24 @@ test('a node that has just joined does not return an incomplete list of members'
     { defaultTtlMs: 0, maxValueBytes: 100 },
     () => undefined,
   );
+}
+
+test('a node that has just joined does not return an incomplete list of members', () => {
+  const state = { members: [{ id: 'n1' }] as unknown as ServerInfo[], isComplete: false };
+  const router = { servers: () => state.members, knowsMembers: () => state.isComplete } as unknown as Router;
+  const requests = newRequests(router);
   assert.deepEqual(requests.servers(), [], 'while it starts');
   requests.open();
   assert.throws(() => requests.servers(), { code: 'not-ready' });
   assert.deepEqual(requests.knownServers(), state.members);
   state.isComplete = true;
   assert.deepEqual(requests.servers(), state.members);
+});
+
+test('behind a hung disk, the barrier of the I/O threads fails immediately', async () => {
+  const { router, passInLocalOutage } = make({ hasHungDisk: () => true }, { whyStuck: () => 'its disk hangs' });
+  const requests = newRequests(router);
+  requests.open();
+  await passInLocalOutage(1);
+  await assert.rejects(requests.barrier(), NotAppendedError);
 });

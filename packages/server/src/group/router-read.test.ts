@@ -192,3 +192,10 @@ test('behind a hung disk, a Redis read waits for its barrier until its client is
   await assert.rejects(read(), { code: 'not-ready' });
   assert.equal(log.barriers, 2);
 });
+
+test('behind a hung disk, a Redis read also waits for the write before it in its pipeline', async () => {
+  const { log, router, passInLocalOutage } = make({ hasHungDisk: () => true }, { whyStuck: () => 'its disk hangs' });
+  await passInLocalOutage(1);
+  await router.reader.catchUp({ session: 1, sequence: 1, lowestUnanswered: 1 });
+  assert.equal(log.barriers, 1);
+});

@@ -207,3 +207,18 @@ test('a node that joins after a standby does not report that it is no longer rea
   clock.pass(5_000);
   assert.deepEqual(said, []);
 });
+
+test('a node that has been ready reports nothing on standby, and counts its outage from the end of the standby', () => {
+  const situation: Situation = { cluster: 'c', isMember: true, hasLeader: true, isReady: true };
+  const { clock, said } = make(situation);
+  clock.pass(1_000);
+  situation.isReady = false;
+  clock.pass(1_000);
+  situation.isWaitingForBackup = true;
+  clock.pass(2 * firstWarningDelayMs);
+  situation.isWaitingForBackup = false;
+  clock.pass(1_000);
+  assert.deepEqual(said, []);
+  clock.pass(1_000);
+  assert.deepEqual(said, ['no longer ready: it is loading a snapshot']);
+});
