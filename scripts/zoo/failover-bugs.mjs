@@ -129,7 +129,7 @@ export const failoverBugs = [
     episode: 'failed node',
     case: { size: '3', kind: 'server', fault: 'partition', role: 'follower' },
     file: 'server/dist/group/request-wait.js',
-    edits: [['!hasLeader && serving.isServedElsewhere(deadline.failsFast)', 'false']],
+    edits: [['!hasLeader && serving.endsWaits(deadline.failsFast)', 'false']],
   },
   {
     name: 'closes-in-a-shared-outage',

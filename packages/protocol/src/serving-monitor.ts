@@ -48,6 +48,7 @@ export class ServingMonitor implements ServingFacts {
   #wasServing = false;
   #lastServedAtMs = Number.NEGATIVE_INFINITY;
   #isOutageLocal = false;
+  #hasLeavingClient = false;
 
   constructor(sources: ServingSources) {
     this.#sources = sources;
@@ -93,11 +94,24 @@ export class ServingMonitor implements ServingFacts {
   }
 
   /**
-   * Whether this node is down while other nodes serve, so that requests should fail instead of waiting. Set `failsFast`
-   * for a client that can retry on another node. Other clients wait a few seconds longer.
+   * Whether this node is down while other nodes serve, so that clients should move. Set `failsFast` for a client that
+   * can retry on another node. Other clients stay a few seconds longer.
    */
   isServedElsewhere(failsFast: boolean): boolean {
     return this.#isOutageLocal && (failsFast || this.#ticks.down > balancerTicks) && this.rules.isDown;
+  }
+
+  /**
+   * Whether requests should fail instead of waiting. Without `failsFast`, they do so only for the sake of a leaving
+   * client, because immediate errors keep all other clients from timing out and moving to another node.
+   */
+  endsWaits(failsFast: boolean): boolean {
+    return (failsFast || this.#hasLeavingClient) && this.isServedElsewhere(failsFast);
+  }
+
+  /** Call at each tick while a connection waits for its last replies before it is closed. */
+  noteLeavingClient(): void {
+    this.#hasLeavingClient = true;
   }
 
   /**
@@ -177,6 +191,7 @@ export class ServingMonitor implements ServingFacts {
   }
 
   #tick(): void {
+    this.#hasLeavingClient = false;
     this.#observe();
     if (!this.#wasServing) {
       const ticks = this.#ticks;

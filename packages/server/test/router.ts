@@ -110,6 +110,7 @@ export interface World {
   readonly leaders: Map<number, FakeLeader>;
   readonly forwarder: Forwarder;
   readonly router: Router;
+  readonly serving: ServingMonitor;
   /** Makes the outage local, and lets as many seconds pass. */
   readonly passInLocalOutage: (seconds: number) => Promise<void>;
 }
@@ -172,7 +173,7 @@ export function make(more: Partial<RouterOptions> = {}, sources: Partial<Serving
     requestTimeoutMs: 5_000,
     ...more,
   });
-  return { log, clock, time, lease, renewals, leaders, forwarder, router, passInLocalOutage };
+  return { log, clock, time, lease, renewals, leaders, forwarder, router, serving, passInLocalOutage };
 }
 
 /** Records the result of a request. `settled` is true when it has ended. */

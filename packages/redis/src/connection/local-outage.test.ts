@@ -39,7 +39,7 @@ function servingNode(options: Partial<ServingSources> = {}) {
     const isPlainAndIdle = (): boolean => relayed.respConnection!.isPlainAndIdle;
     return { send, fail, isPlainAndIdle, seen: () => `${replies()}${socket.writableEnded ? ' closed' : ''}`.trim() };
   };
-  return { node, state, pass, connect };
+  return { node, serving, state, pass, connect };
 }
 
 test('a failed connection closes once load balancers have noticed the outage, and other connections stay', async () => {
@@ -152,6 +152,31 @@ test('a transaction that began behind a pending write finishes before the close'
   await client.send('EXEC');
   await node.commitAll();
   assert.equal(client.seen(), '-CLUSTERDOWN :1 +OK +QUEUED *1 :2 closed');
+});
+
+test('requests fail without waiting only while a leaving client still expects a reply', async () => {
+  const { node, serving, state, pass, connect } = servingNode();
+  const [leaving, waiting] = [connect(), connect()];
+  state.canServe = false;
+  await pass(outageSeconds);
+  assert.equal(serving.endsWaits(false), false);
+  await leaving.fail();
+  assert.equal(leaving.seen(), '-CLUSTERDOWN closed');
+  await waiting.send('INCR n');
+  await pass(1);
+  assert.equal(serving.endsWaits(false), false);
+  await node.commitAll();
+  state.canServe = true;
+  await pass(1);
+  state.canServe = false;
+  await pass(1);
+  await waiting.fail();
+  await waiting.send('INCR n');
+  await pass(outageSeconds);
+  assert.equal(serving.endsWaits(false), true);
+  await node.commitAll();
+  await pass(1);
+  assert.deepEqual([waiting.seen(), serving.endsWaits(false)], [':1 -CLUSTERDOWN :2 closed', false]);
 });
 
 test('no connection closes if the outage is shared, or the node is embedded', async () => {

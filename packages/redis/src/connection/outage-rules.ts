@@ -66,7 +66,10 @@ export function applyServingState(server: RespServer): void {
   const { serving, clients, waitingForService } = server;
   if (serving.rules.endsSubscriptions) dismissWaitingClients(server);
   if (serving.isServedElsewhere(/* failsFast */ false))
-    for (const client of clients.values()) if (isServedElsewhere(client)) client.wake();
+    for (const client of [...clients.values()].filter(isServedElsewhere)) {
+      serving.noteLeavingClient();
+      client.wake();
+    }
   for (const retry of waitingForService) retry();
   waitingForService.clear();
 }

@@ -19,7 +19,7 @@ export interface Deadline {
   readonly untilMs: number;
   /** The client's own deadline, or infinity if it has set none. */
   readonly clientDeadlineMs: number;
-  /** See `ServingMonitor.isServedElsewhere`. */
+  /** See `ServingMonitor.endsWaits`. */
   readonly failsFast: boolean;
 }
 
@@ -65,7 +65,7 @@ export class RequestWait {
     for (;;) {
       const nowMs = clock.monotonicMs();
       const { hasLeader } = serving;
-      if (!hasLeader && serving.isServedElsewhere(deadline.failsFast))
+      if (!hasLeader && serving.endsWaits(deadline.failsFast))
         throw new DcacheError(
           'no-leader',
           'this node is cut off from the leader; nothing was done, so try another node',

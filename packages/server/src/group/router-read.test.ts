@@ -180,15 +180,18 @@ test('once its clients are being sent away, a node waits for no barrier until it
   assert.equal(log.barriers, 2);
 });
 
-test('behind a hung disk, a Redis read waits for its barrier until its client is sent away', async () => {
-  const { log, router, passInLocalOutage } = make({ hasHungDisk: () => true }, { whyStuck: () => 'its disk hangs' });
+test('behind a hung disk, a Redis read waits for its barrier unless a client is leaving', async () => {
+  const { log, router, serving, passInLocalOutage } = make(
+    { hasHungDisk: () => true },
+    { whyStuck: () => 'its disk hangs' },
+  );
   const read = (): Promise<unknown> => router.reader.readStore({}, (find) => find(utf8('a')));
-  await passInLocalOutage(4);
+  await passInLocalOutage(40);
   await Promise.all([read(), router.reader.beginBarrier()]);
   assert.equal(log.barriers, 2);
   // The fast paths of all protocols give the read to `readStore`.
   await assert.rejects(async () => router.reader.views(), NotAppendedError);
-  await passInLocalOutage(1);
+  serving.noteLeavingClient();
   await assert.rejects(read(), { code: 'not-ready' });
   assert.equal(log.barriers, 2);
 });

@@ -60,8 +60,8 @@ test('without a leader within the time limit, a request fails with no-leader and
   assert.equal(clock.pendingTimers, 0);
 });
 
-test('in a local outage, requests that can be retried elsewhere fail first, and the others four seconds later', async () => {
-  const { log, router, passInLocalOutage } = make({ requestTimeoutMs: 60_000 });
+test('in a local outage, requests that can be retried elsewhere fail first, and the others once a client leaves', async () => {
+  const { log, router, serving, passInLocalOutage } = make({ requestTimeoutMs: 60_000 });
   log.lead(0);
   const caller = { failsFast: true, leftAtMs: undefined, checkedAtMs: 0 };
   const [fast, patient] = [watch(router.write(set('a', '1'), { caller })), watch(router.write(set('a', '2')))];
@@ -70,10 +70,16 @@ test('in a local outage, requests that can be retried elsewhere fail first, and 
   await passInLocalOutage(1);
   assert.match((fast.error as DcacheError).message, /cut off from the leader; nothing was done/);
   await assert.rejects(router.write(set('a', '3'), { caller }), { code: 'no-leader' });
+  const stop = serving.listen(() => serving.noteLeavingClient());
   await passInLocalOutage(3);
   assert.equal(patient.settled, false);
   await passInLocalOutage(1);
   assert.equal((patient.error as DcacheError).code, 'no-leader');
+  stop();
+  await passInLocalOutage(1);
+  const later = watch(router.write(set('a', '4')));
+  await passInLocalOutage(40);
+  assert.equal(later.settled, false);
 });
 
 test('the time that a read has spent on barriers counts towards its timeout', async () => {
