@@ -6,7 +6,7 @@
 #
 # The data is in memory. To keep it in a volume, add -v NAME:/data before the image, and --in-memory=false after it.
 # Bound to an address that others reach, it starts only with TLS, with tokens, or with --insecure: docs/security.md.
-ARG NODE_IMAGE=node:24-slim
+ARG NODE_IMAGE=node:26-slim
 
 FROM ${NODE_IMAGE} AS build
 WORKDIR /src

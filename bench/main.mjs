@@ -12,7 +12,7 @@ const benchmarks = {
   latency: 'How much latency do network hops, disk syncs and a slow node add, in virtual time?',
   commands: 'Which operations use far more CPU time than in Redis, or stall other clients?',
   'one-caller': 'What latency does a single caller see on three nodes, compared with replicated Redis?',
-  server: 'How fast are HTTP and gRPC, compared with bare servers and etcd? `versions` compares Node.js versions.',
+  server: 'How fast are HTTP and gRPC, compared with bare servers and etcd?',
   resp: 'How much CPU time do Redis commands use in a full cache, with values of up to 1 MB, compared with Redis?',
   pubsub: 'How fast is pub/sub on one and three nodes, compared with another version and with Redis?',
   encryption: 'How much CPU time does TLS between nodes add to a replicated SET?',

@@ -1,21 +1,19 @@
 // Compares the server with references, in these parts: http grpc durable tls. Without arguments,
-// these parts run. The three nodes and the load generator share the processors of this machine. The part versions
-// compares releases of Node.js and runs only if it is named. Options: --rounds N (5) --seconds N (3) --releases DIR
+// these parts run. The three nodes and the load generator share the processors of this machine.
+// Options: --rounds N (5) --seconds N (3)
 import { parseArgs } from 'node:util';
 import { Bench } from './cluster.mjs';
 import { durable } from './server/durable.mjs';
 import { grpc } from './server/grpc.mjs';
 import { http } from './server/http.mjs';
 import { tls } from './server/tls.mjs';
-import { versions } from './server/versions.mjs';
 
-const parts = { http, grpc, durable, tls, versions };
+const parts = { http, grpc, durable, tls };
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     rounds: { type: 'string', default: '5' },
     seconds: { type: 'string', default: '3' },
-    releases: { type: 'string' },
   },
 });
 const unknown = positionals.find((name) => !Object.hasOwn(parts, name));
@@ -32,8 +30,7 @@ for (const name of ['rounds', 'seconds'])
   }
 console.log(`medians of ${options.rounds} rounds of ${options.seconds} s`);
 for (const [name, part] of Object.entries(parts)) {
-  const isWanted = positionals.length > 0 ? positionals.includes(name) : name !== 'versions';
-  if (!isWanted) continue;
+  if (positionals.length > 0 && !positionals.includes(name)) continue;
   const bench = new Bench();
   try {
     await part(bench, options);

@@ -1,6 +1,6 @@
 // The processor time of the threads of a node for each operation, without and with --io-threads. The load comes from
 // this process, with 64 connections and values of 100 bytes. For gRPC, 8 connections have 8 concurrent calls each. Needs
-// Linux and Node.js 23.1 or later. Options: --threads N (2), --rounds N (3), --seconds S (2), --only gRPC
+// Linux. Options: --threads N (2), --rounds N (3), --seconds S (2), --only gRPC
 import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
 import { connect } from 'node:net';

@@ -109,10 +109,6 @@ if (chosen.length === 0) {
 }
 
 if (process.argv.includes('--coverage')) {
-  if (!process.allowedNodeEnvironmentFlags.has('--test-coverage-include')) {
-    console.error(`coverage requires Node.js 24 or later for source maps, got ${process.version}`);
-    process.exit(2);
-  }
   const packages = new Set(chosen.map(({ suite }) => (suite.usesPacked ? '*' : suite.name.split('/')[0])));
   process.env.COVERED_PACKAGES = [...packages].join();
   passedOn.push(
@@ -250,7 +246,7 @@ function print(text) {
 
 /** Resolves with the exit code, the duration, and the report unless it is shown at once. */
 function run({ title, tests, atOnce, hasLowPriority }, isShown) {
-  // Node.js 20 applies the limit to a whole file. Tests with a low priority can wait long for a processor.
+  // Tests with a low priority can wait long for a processor.
   const minutes = (hasLowPriority ? 75 : 15) * (process.env.FULL_TESTS === '1' ? 4 : 1);
   const flags = [
     '--enable-source-maps',

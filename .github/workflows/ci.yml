@@ -32,7 +32,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: 24
+          node-version: 26
       - run: npm ci
       - run: ${{ matrix.command }}
 
@@ -52,7 +52,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v7
         with:
-          node-version: 24
+          node-version: 26
       - run: npm ci
       - run: npm test
 
@@ -77,7 +77,7 @@ jobs:
           '["check fast medium versions", "processes", "simulations", "zoo", "systems redis compare", "chaos-memory chaos-threads chaos-durable chaos-platform"]') }}
     container:
       # Debian 12 has the version of Redis that the tests compare with.
-      image: node:20-bookworm
+      image: node:26-bookworm
       # Tests create network namespaces, mount small disks, and trace system calls.
       options: --privileged --init
     steps:
@@ -89,7 +89,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE" && npm install --global npm@11
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - name: Check out the conformance suites
         run: |
           node scripts/test/fetch-conformance.mjs "$RUNNER_TEMP/conformance"

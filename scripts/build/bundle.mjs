@@ -116,7 +116,7 @@ const moved = {
 const common = {
   bundle: true,
   platform: 'node',
-  target: 'node20.19',
+  target: 'node26',
   minifySyntax: true,
   legalComments: 'none',
   external,

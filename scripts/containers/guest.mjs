@@ -12,7 +12,7 @@ const buildBase = `
 docker container prune -f > /dev/null
 docker image prune -f > /dev/null
 docker image inspect base > /dev/null 2>&1 || docker import base.tar base
-docker build -q -t node:24-slim stand-in
+docker build -q -t node:26-slim stand-in
 # Each page of a process can take one of the 65,530 mappings that the host allows. Swap keeps npm below that.
 [ -e /swap ] || { fallocate -l 2G /swap && chmod 600 /swap && mkswap /swap; }
 swapon /swap
@@ -25,9 +25,7 @@ export async function runInGuest(work, args, buildsImages) {
   if (process.getuid?.() !== 0 || !existsSync('/usr/lib/uml/modules'))
     throw new Error('without a Docker engine, this needs root and the Debian packages debootstrap and user-mode-linux');
   if (!existsSync(join(work, 'disk.img'))) {
-    const node = process.env.NODE24 ?? process.execPath;
-    if (!run(node, ['--version']).startsWith('v24.')) throw new Error('set NODE24 to the executable of Node.js 24');
-    run('unshare', ['--mount', fileURLToPath(new URL('make-guest.sh', import.meta.url)), node], work);
+    run('unshare', ['--mount', fileURLToPath(new URL('make-guest.sh', import.meta.url)), process.execPath], work);
     renameSync(join(work, 'base.tar'), join(share, 'base.tar'));
   }
   if (buildsImages) prepareStandIn(work, share);

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # make-guest.sh NODE: creates two things in the current directory. `root` is a Debian system with Docker, and
-# `base.tar` is a stand-in for the image node:24-slim, with the executable NODE and the npm of this machine.
+# `base.tar` is a stand-in for the image node:26-slim, with the executable NODE and the npm of this machine.
 # Run it as root under `unshare --mount`, so that the mounts of debootstrap stay private.
 set -euo pipefail
 export DEBIAN_FRONTEND=noninteractive
 
 rm -rf root
-debootstrap --variant=minbase trixie root
+debootstrap --variant=minbase --include=libatomic1 trixie root
 install "$1" root/usr/local/bin/node
 mkdir -p root/usr/local/lib/node_modules
 cp -a "$(dirname "$(realpath "$(command -v npm)")")/.." root/usr/local/lib/node_modules/npm

@@ -1,10 +1,10 @@
 // Runs Vendure, n8n and RQ under `dcache run`, and the commands of deploy/*/web-worker.yaml, through kills and deployments. The
-// arguments select some of them. Needs Linux, root, Node.js 24 (this one, or in NODE24), and Debian's postgresql and python3-rq.
+// arguments select some of them. Needs Linux, root, and Debian's postgresql and python3-rq.
 // The applications take some GB. APPLICATIONS_DIR names a folder in which they stay for the next run.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { delimiter, dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const packages = {
@@ -14,8 +14,6 @@ const packages = {
   containers: ['bullmq@5'],
 };
 const names = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(packages);
-const node = process.env.NODE24 ?? process.execPath;
-const PATH = `${dirname(node)}${delimiter}${process.env.PATH}`;
 const folder = process.env.APPLICATIONS_DIR ?? mkdtempSync(join(tmpdir(), 'dcache-applications-'));
 if (!process.env.APPLICATIONS_DIR) process.on('exit', () => rmSync(folder, { recursive: true, force: true }));
 
@@ -26,7 +24,7 @@ for (const name of names) {
   if (packages[name].length > 0 && !existsSync(join(cwd, 'package-lock.json'))) {
     writeFileSync(join(cwd, 'package.json'), '{ "private": true }');
     const install = ['install', '--ignore-scripts', '--no-audit', '--no-fund', ...packages[name]];
-    execFileSync('npm', install, { cwd, env: { ...process.env, PATH }, stdio: 'inherit' });
+    execFileSync('npm', install, { cwd, stdio: 'inherit' });
   }
   // The applications reach no network, and none of their processes outlives the test.
   const isolated = [
@@ -40,7 +38,11 @@ for (const name of names) {
     'sh',
   ];
   const file = fileURLToPath(new URL(`../../test/programs/applications/${name}.mjs`, import.meta.url));
-  const { status } = spawnSync('unshare', [...isolated, node, file], { cwd, env: { PATH }, stdio: 'inherit' });
+  const { status } = spawnSync('unshare', [...isolated, process.execPath, file], {
+    cwd,
+    env: { PATH: process.env.PATH },
+    stdio: 'inherit',
+  });
   console.log(`${name}: ${status === 0 ? 'passed' : 'FAILED'}`);
   if (status !== 0) process.exitCode = 1;
 }

@@ -38,7 +38,7 @@ const packages = [
     'keyv@5',
     'reflect-metadata',
     'rxjs@7',
-    '@types/node@20',
+    '@types/node@26',
   ],
 ];
 const folder = installPacked(

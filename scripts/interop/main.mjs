@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { runNpm } from '../build/run-npm.mjs';
 
 const suites = {
-  applications: 'Vendure, n8n and RQ under dcache run; not in CI (needs root, Node.js 24, postgresql and python3-rq)',
+  applications: 'Vendure, n8n and RQ under dcache run; not in CI (needs root, postgresql and python3-rq)',
   clients: "ioredis's and Keyv's own tests on the test server",
   embedded: 'examples/embedded from the tarball, scaled from one instance to three and back',
   keyv: 'bcache and ClientStore under Keyv 5 and 6',

@@ -113,7 +113,7 @@ async function bundle(outfile, { file, edits, also } = {}) {
     bundle: true,
     platform: 'node',
     format: 'esm',
-    target: 'node20.19',
+    target: 'node26',
     banner: { js: "import{createRequire as __of}from'node:module';const require=__of(import.meta.url);" },
     logLevel: 'silent',
     plugins: [plant],

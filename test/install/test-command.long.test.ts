@@ -62,9 +62,7 @@ test('the chosen tests run, and the slowest files are named', () => {
   assert.match(text, /Slowest files:\n(\s+\d+\.\d s {2}packages\/testing\/dist\/(until\.medium|turn)\.test\.js\n){2}/);
 });
 
-test('coverage counts the files that no test has loaded', {
-  skip: !process.allowedNodeEnvironmentFlags.has('--test-coverage-include') && 'it needs Node.js 24',
-}, () => {
+test('coverage counts the files that no test has loaded', () => {
   const { status, text } = npmTest(['--coverage', 'mux', 'fast']);
   assert.equal(status, 0, text);
   assert.match(text, / mux\.ts +\| +0\.00 /);

@@ -23,7 +23,7 @@ const maxBodyBytes = 256 * 1_048_576;
 const moduleOf = ({ protocol }: URL) =>
   protocol === 'https:' ? process.getBuiltinModule('node:https') : process.getBuiltinModule('node:http');
 
-/** Returns the proxy variables, if this Node.js version supports them and they are enabled. */
+/** Returns the proxy variables, if they are enabled. */
 function proxyEnvOf(url: URL): object | undefined {
   return (moduleOf(url).globalAgent as { readonly options?: { readonly proxyEnv?: object } }).options?.proxyEnv;
 }
@@ -44,7 +44,7 @@ export function proxyAdvice(url: URL): string {
   if (!variable) return '';
   return proxyEnvOf(url)
     ? `; check the proxy settings in ${variable} and NO_PROXY`
-    : `; the proxy in ${variable} is used only with NODE_USE_ENV_PROXY=1, on Node.js 22.21, 24.5 or later`;
+    : `; the proxy in ${variable} is used only with NODE_USE_ENV_PROXY=1`;
 }
 
 /**

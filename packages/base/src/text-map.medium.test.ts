@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { TextMap, TextSet } from './text-map.js';
 
 const text = fc.tuple(fc.nat(5), fc.constantFrom(1, 16_383, 16_384)).map(([at, length]) => `${at}`.padStart(length));
 
-test('a TextMap behaves like a Map, with short and long keys', () => {
-  fc.assert(
+test('a TextMap behaves like a Map, with short and long keys', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(text, fc.boolean()), { minLength: 40 }), (changes) => {
       const [ours, theirs] = [new TextMap<number>(), new Map<string, number>()];
       for (const [at, [key, isSet]] of changes.entries()) {

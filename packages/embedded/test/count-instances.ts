@@ -1,4 +1,3 @@
-import { PassThrough } from 'node:stream';
 import { json } from 'node:stream/consumers';
 import type { Worker } from 'node:worker_threads';
 
@@ -10,9 +9,7 @@ interface HeapSnapshot {
 
 /** The number of objects of a class that survive a garbage collection in this thread. */
 export async function countInstances(worker: Worker, className: string): Promise<number> {
-  // On Node.js 20.19, an iteration over the snapshot's own stream never ends.
-  const stream = (await worker.getHeapSnapshot()).pipe(new PassThrough());
-  const { snapshot, nodes, strings } = (await json(stream)) as HeapSnapshot;
+  const { snapshot, nodes, strings } = (await json(await worker.getHeapSnapshot())) as HeapSnapshot;
   const object = snapshot.meta.node_types[0]!.indexOf('object');
   let count = 0;
   for (let at = 0; at < nodes.length; at += snapshot.meta.node_fields.length)

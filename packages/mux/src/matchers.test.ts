@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { firstByte, http1, http2, type Matcher, preface, tls } from './matchers.js';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1');
@@ -27,7 +27,7 @@ test('TLS is detected by a handshake record of version 3', () => {
   assert.equal(tls(new Uint8Array([0x16, 2])), 'no');
 });
 
-test('more bytes never change a yes or a no, so the result does not depend on how they arrive', () => {
+test('more bytes never change a yes or a no, so the result does not depend on how they arrive', async () => {
   const matchers: Matcher[] = [http1, http2, tls, preface(bytes('DC')), firstByte(0x2a, 0x24)];
   const starts = fc.constantFrom(
     'GET / HTTP/1.1\r\n',
@@ -38,7 +38,7 @@ test('more bytes never change a yes or a no, so the result does not depend on ho
     '',
     '\r\n\r\nPUT ',
   );
-  fc.assert(
+  await fc.assert(
     fc.property(starts, fc.uint8Array({ maxLength: 30 }), fc.constantFrom(...matchers), (start, tail, matcher) => {
       const whole = Buffer.concat([bytes(start), tail]);
       let settled: string | undefined;

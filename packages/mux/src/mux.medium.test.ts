@@ -27,7 +27,7 @@ async function start(options: Partial<MuxOptions> = {}): Promise<{ mux: Mux; por
     request.on('end', () => response.end(`${request.method} ${request.url} ${Buffer.concat(parts)}`));
   });
   const h2 = http2client.createServer();
-  h2.on('stream', (stream) => {
+  h2.on('stream', (stream: http2client.ServerHttp2Stream) => {
     stream.respond({ ':status': 200 });
     stream.end('over http2');
   });
@@ -64,7 +64,7 @@ async function talk(port: number, text: string, size: number): Promise<string> {
   const socket = connect(port, '127.0.0.1');
   socket.setNoDelay(true);
   const parts: Buffer[] = [];
-  socket.on('data', (part) => parts.push(part));
+  socket.on('data', (part: Buffer) => parts.push(part));
   const bytes = Buffer.from(text, 'latin1');
   for (let at = 0; at < bytes.length; at += size) {
     await new Promise<void>((resolve) => socket.write(bytes.subarray(at, at + size), () => resolve()));

@@ -1,20 +1,20 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ByteReader, BytesError, ByteWriter, utf8 } from '@dcache/base';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { checksBytes, readChecks, writeChecks } from './check-codec.js';
 import { atomically, type Check, CommandType, ConditionType } from './command.js';
 import { readCommand, writeCommand } from './command-codec.js';
 
 const absent = { type: ConditionType.absent, revision: 0 };
 
-test('compact checks decode to the same, whatever their keys share', () => {
+test('compact checks decode to the same, whatever their keys share', async () => {
   const key = fc.tuple(fc.nat(300), fc.string({ maxLength: 3 })).map(([same, rest]) => utf8('k'.repeat(same) + rest));
   const condition = fc.oneof(
     fc.constant(absent),
     fc.nat().map((revision) => ({ type: ConditionType.revision, revision })),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(key, condition)), (pairs) => {
       const checks = pairs.map(([key, condition]): Check => ({ key: new Uint8Array(key), condition }));
       const writer = new ByteWriter();

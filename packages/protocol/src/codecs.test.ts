@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
 import { boundaryIntegers } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type Reply, ReplyType } from './command.js';
 import { decodeRelayMessages, encodeRelayMessages, RelayTopic } from './relay-codec.js';
 import { readReply, writeReply } from './reply-codec.js';
@@ -12,17 +12,17 @@ const bytes = fc.uint8Array({ maxLength: 200, size: 'max' });
 const plain = { noNullPrototype: true } as const;
 const few = { maxLength: 4 };
 
-test('relayed messages are decoded as they were encoded', () => {
+test('relayed messages are decoded as they were encoded', async () => {
   const message = fc.record(
     { topic: fc.constantFrom(...Object.values(RelayTopic)), parts: fc.array(bytes, few) },
     plain,
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(message, few), (all) => assert.deepEqual(decodeRelayMessages(encodeRelayMessages(all)), all)),
   );
 });
 
-test('a reply is decoded as it was encoded, or the encoder refuses it', () => {
+test('a reply is decoded as it was encoded, or the encoder refuses it', async () => {
   const replyWith = (results: fc.Arbitrary<readonly Reply[] | undefined>) =>
     fc.record(
       { type: fc.constantFrom(...Object.values(ReplyType)), revision: integer, count: integer, value: bytes, results },
@@ -36,7 +36,7 @@ test('a reply is decoded as it was encoded, or the encoder refuses it', () => {
     value,
     results?.map(fieldsOf),
   ];
-  fc.assert(
+  await fc.assert(
     fc.property(reply, (one) => {
       const writer = new ByteWriter();
       if (one.results?.some(({ results }) => results)) return assert.throws(() => writeReply(writer, one), BytesError);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ByteReader, BytesError, ByteWriter, CollectionType, utf8 } from '@dcache/base';
 import { seedCount } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { anyItemsUpdate, record } from '#test/items-update.js';
 import { checkCommand } from './check-command.js';
 import { atomically, type Command, CommandType, ConditionType, ReplyType, type TransactionCommand } from './command.js';
@@ -122,8 +122,8 @@ const command: fc.Arbitrary<Command> = fc.oneof(
   }),
 );
 
-test('an entry survives encoding and decoding', () => {
-  fc.assert(
+test('an entry survives encoding and decoding', async () => {
+  await fc.assert(
     fc.property(fc.array(command, { maxLength: 8 }), number, (commands, stampMs) => {
       assert.deepEqual(decodeLogEntry(encodeLogEntry({ stampMs, commands })), { stampMs, commands });
     }),
@@ -162,9 +162,9 @@ function* variantsOf(value: unknown): Generator<unknown> {
       for (const variant of variantsOf(one)) yield { ...value, [name]: variant };
 }
 
-test('whatever a field contains, a command that passes the check can be decoded', () => {
+test('whatever a field contains, a command that passes the check can be decoded', async () => {
   const counts = { accepted: 0, refused: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(command, (valid) => {
       for (const variant of variantsOf(valid) as Iterable<Command>) {
         try {
@@ -387,8 +387,8 @@ test('a stamp or condition on a command that does not support it causes an error
     }
 });
 
-test('any bytes give an entry or a BytesError, and a false count allocates no memory', () => {
-  fc.assert(
+test('any bytes give an entry or a BytesError, and a false count allocates no memory', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (tail) => {
       const entry = new Uint8Array([1, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, ...tail]);
       try {

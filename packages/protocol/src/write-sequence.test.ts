@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { maxUnanswered, WriteSequence } from './write-sequence.js';
 
-test('each stamp has the next number and that of the oldest unanswered write', () => {
-  fc.assert(
+test('each stamp has the next number and that of the oldest unanswered write', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.option(fc.nat(30), { nil: undefined }), { maxLength: 200 }), (steps) => {
       const writes = new WriteSequence(7);
       const unanswered: number[] = [];

@@ -1,5 +1,5 @@
 import { CollectionType, type Item, item } from '@dcache/base';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ExpireOnly, ExpiryType } from '#src/expiry.js';
 import { type Bound, type ItemRange, type ItemsOperation, ItemsOperationType, itemsEvents } from '#src/items-update.js';
 import { type ItemsUpdate, UpdateType } from '#src/update.js';

@@ -130,7 +130,7 @@ export class Transport {
       socket.on('close', () =>
         fail(new SerfError('refused', `${address} closed the stream without a response`, { reason: 'closed' })),
       );
-      socket.on('data', (chunk) => {
+      socket.on('data', (chunk: Buffer) => {
         try {
           const response = reader.push(chunk);
           if (response === undefined) return;

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { ByteReader, ByteWriter } from '@dcache/base';
 import { idempotencyBytes, ReplyType } from '@dcache/protocol/commands';
 import { boundaryIntegers, boundaryTexts, toCharacter } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Directory, writeIdentity } from './directory.js';
 import { IdempotencyTable } from './sessions/idempotency-table.js';
 import { SessionTable } from './sessions/session-table.js';
@@ -38,8 +38,8 @@ function copyOf<Table extends { write(writer: ByteWriter): void }>(
   return copy;
 }
 
-test('a directory is decoded as it was encoded', () => {
-  fc.assert(
+test('a directory is decoded as it was encoded', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(integer, fc.record({ name: text, rpcAddr: text }, plain))), (members) => {
       const directory = new Directory();
       for (const [id, identity] of members) {
@@ -52,7 +52,7 @@ test('a directory is decoded as it was encoded', () => {
   );
 });
 
-test('a decoded table of sessions has all replies', () => {
+test('a decoded table of sessions has all replies', async () => {
   const writes = fc.uniqueArray(
     fc.tuple(
       integer.filter((sequence) => sequence > 0),
@@ -64,7 +64,7 @@ test('a decoded table of sessions has all replies', () => {
     selector: ({ session }) => session,
     maxLength: 4,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(sessions, integer, (all, nowMs) => {
       const table = new SessionTable();
       for (const { session, ttlMs, writes } of all) {
@@ -79,12 +79,12 @@ test('a decoded table of sessions has all replies', () => {
   );
 });
 
-test('a decoded table of idempotency keys has all replies', () => {
+test('a decoded table of idempotency keys has all replies', async () => {
   const hash = fc.uint8Array({ minLength: idempotencyBytes, maxLength: idempotencyBytes });
   const writes = fc.uniqueArray(fc.tuple(fc.record({ key: hash, fingerprint: hash }), reply), {
     selector: ([{ key }]) => key.join(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(writes, integer, (all, nowMs) => {
       const table = new IdempotencyTable();
       for (const [stamp, one] of all) table.once(stamp, nowMs, () => one);

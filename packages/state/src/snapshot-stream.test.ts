@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { concatBytes } from '@dcache/base';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { readSnapshotStream, writeSnapshotStream } from './snapshot-stream.js';
 
 /** Overwrites each chunk after its iteration, as the reader of a snapshot file does. */
@@ -26,7 +26,7 @@ async function read(stream: AsyncIterable<Uint8Array>): Promise<{ header: number
 
 test('the header and the rest are restored from chunks of any size', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.uint8Array(),
       fc.array(fc.uint8Array({ maxLength: 30 })),
       fc.integer({ min: 1, max: 40 }),

@@ -13,7 +13,7 @@ import {
 import { librariesKey } from '@dcache/protocol/commands';
 import { ConfChangeType } from '@dcache/raft';
 import { seedCount } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { confState, cut, del, identity, Machine, ok, set, start } from '#test/state-machine.js';
 import { CacheStateMachine } from './state-machine.js';
 
@@ -119,7 +119,7 @@ function history(seed: number, count: number): { ms: number; commands: Command[]
 
 test('two machines that apply the same entries are equal, even if one restored a snapshot in between', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.nat(1_000_000), fc.nat(120), fc.integer({ min: 1, max: 5_000 }), async (seed, half, size) => {
+    fc.property(fc.nat(1_000_000), fc.nat(120), fc.integer({ min: 1, max: 5_000 }), async (seed, half, size) => {
       const machine = new Machine(4_000);
       const other = new Machine(9_999_999, 'fifo');
       let hasCopied = false;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import { seedCount } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Model } from '#test/model.js';
 import { applyToModel, applyToStore, type Operation, randomOperation, valueFlags } from '#test/operation.js';
 import { readSnapshot } from '#test/read-snapshot.js';
@@ -88,8 +88,8 @@ const operation: fc.Arbitrary<Operation> = fc.oneof(
 );
 
 for (const [seed, [policy, evictionVersion]] of policies.entries()) {
-  test(`${policy}, version ${evictionVersion}: the store equals the model after any short sequence of operations`, () => {
-    fc.assert(
+  test(`${policy}, version ${evictionVersion}: the store equals the model after any short sequence of operations`, async () => {
+    await fc.assert(
       fc.property(fc.array(operation, { maxLength: 120 }), fc.nat({ max: 5000 }), (operations, maxBytes) => {
         const store = new Store({ eviction: policy, evictionVersion, maxBytes, segmentBytes: 4096 });
         const model = new Model(policy, maxBytes, evictionVersion);

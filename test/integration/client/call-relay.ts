@@ -52,7 +52,7 @@ export async function startRelay(
       .on('wantTrailers', () => stream.sendTrailers(trailers))
       .end(edit ? framed(edit(response.subarray(5))) : response);
   };
-  const server = createServer({ maxSessionMemory: 100 }).on('stream', (stream, headers) => {
+  const server = createServer({ maxSessionMemory: 100 }).on('stream', (stream: ServerHttp2Stream, headers) => {
     const chunks: Buffer[] = [];
     stream.on('error', () => {}).on('data', (chunk: Buffer) => chunks.push(chunk));
     stream.on('end', () => {

@@ -16,6 +16,7 @@ import {
 } from '@opentelemetry/api';
 import { createCache } from 'bcache';
 import { Keyv } from 'keyv';
+import { Keyv as Keyv5 } from 'keyv5';
 import { Cluster, ofCluster } from '../support/harness.js';
 import { type RelayedCall, startRelay } from './call-relay.js';
 
@@ -205,10 +206,13 @@ test('Keyv clears only its own namespace, and nothing if that is not known', asy
   await using client = connect();
   const others = ['users', 'users2:a', 'orders:a'];
   await client.setMany(others.map((key) => ({ key, value: 'x' })));
-  for (const useKeyPrefix of [true, false]) {
-    const keyv = new Keyv(new ClientStore(client), { namespace: 'users', useKeyPrefix, throwOnErrors: true });
+  const options = { namespace: 'users', throwOnErrors: true };
+  for (const keyv of [
+    new Keyv(new ClientStore(client), options),
+    ...[true, false].map((useKeyPrefix) => new Keyv5(new ClientStore(client), { ...options, useKeyPrefix })),
+  ] as Keyv[]) {
     await keyv.set('a', 1);
-    assert.deepEqual((await keyv.iterator!(undefined).next()).value, ['a', 1]);
+    assert.deepEqual((await keyv.iterator().next()).value, ['a', 1]);
     assert.equal((await keyv.getMany([...upTo(1_100).map(String), 'a'])).at(-1), 1);
     await keyv.clear();
     assert.equal(await keyv.get('a'), undefined);

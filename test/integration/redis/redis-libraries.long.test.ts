@@ -71,7 +71,7 @@ describe('on a cluster of three,', () => {
     assert.equal(await other!.get('a'), '1');
     assert.deepEqual(await other!.getMany(['a', 'none', 'b']), ['1', undefined, '2']);
     const keys: unknown[] = [];
-    for await (const [key] of other!.iterator('k')) keys.push(key);
+    for await (const [key] of other!.iterator()) keys.push(key);
     assert.deepEqual(keys.sort(), ['a', 'b']);
     assert.equal(await one!.delete('a'), true);
     await one!.clear();

@@ -218,7 +218,7 @@ async function recordCalls(): Promise<Buffer> {
   const tap = createServer((socket) => {
     const server = connect(node.rpcPort, '127.0.0.1');
     socket
-      .on('data', (part) => parts.push(part))
+      .on('data', (part: Buffer) => parts.push(part))
       .pipe(server)
       .pipe(socket);
     for (const one of [socket, server]) one.on('error', () => {});

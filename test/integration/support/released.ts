@@ -48,7 +48,8 @@ export async function buildReleased(
   folder: string,
   commit: string = released[0],
 ): Promise<{ readonly server: string; readonly client: string }> {
-  const place = await checkOut(folder, commit, ['packages', 'package.json', 'tsconfig.base.json']);
+  const place = await extract(folder, commit, ['packages', 'package.json', 'tsconfig.base.json']);
+  await linkModules(place);
   for (const name of await readdir(join(place, 'packages'))) {
     const source = join(place, 'packages', name);
     if (!(await readdir(source)).includes('src')) continue;
@@ -60,7 +61,7 @@ export async function buildReleased(
       outbase: join(source, 'src'),
       outdir: join(source, 'dist'),
       format: 'esm',
-      target: 'node22',
+      target: 'node26',
     });
   }
   const buildLua = join(place, 'packages/lua/dist/build/main.js');
@@ -71,21 +72,27 @@ export async function buildReleased(
   };
 }
 
-/** Builds a commit with its own build scripts and the installed dependencies. Returns the path of its `lib` directory. */
+/** Builds a commit with its own build scripts and dependencies. Returns the path of its `lib` directory. */
 export async function bundleReleased(directory: string, commit: string): Promise<string> {
-  const place = await checkOut(directory, commit, []);
-  await finished('npm', ['run', '--prefix', place, 'prepare']);
+  const place = await extract(directory, commit, []);
+  await finished('npm', ['ci', '--prefix', place]);
   return join(place, 'lib');
 }
 
-/** Extracts these paths of a commit, or all of it, and links its packages and the installed dependencies. */
-async function checkOut(directory: string, commit: string, paths: readonly string[]): Promise<string> {
+/** Extracts these paths of a commit, or all of it. Returns the directory. */
+async function extract(directory: string, commit: string, paths: readonly string[]): Promise<string> {
   const place = join(directory, commit.slice(0, 8));
   const archive = join(place, 'released.tar');
-  const modules = join(place, 'node_modules');
-  await mkdir(join(modules, '@dcache'), { recursive: true });
+  await mkdir(place, { recursive: true });
   await finished('git', ['archive', '--output', archive, commit, ...paths]);
   await finished('tar', ['-xf', archive, '-C', place]);
+  return place;
+}
+
+/** Links the packages of an extracted commit, and the installed dependencies. */
+async function linkModules(place: string): Promise<void> {
+  const modules = join(place, 'node_modules');
+  await mkdir(join(modules, '@dcache'), { recursive: true });
   const own = new Set<string>();
   for (const name of await readdir(join(place, 'packages'))) {
     const source = join(place, 'packages', name);
@@ -95,7 +102,6 @@ async function checkOut(directory: string, commit: string, paths: readonly strin
   }
   for (const name of await readdir(join(root, 'node_modules')))
     if (name !== '@dcache' && !own.has(name)) await symlink(join(root, 'node_modules', name), join(modules, name));
-  return place;
 }
 
 async function finished(command: string, args: readonly string[]): Promise<void> {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   ByteReader,
   BytesError,
@@ -15,8 +15,8 @@ import {
 
 const integer = fc.oneof(fc.integer({ min: 0, max: 300 }), fc.maxSafeNat());
 
-test('all values survive writing and reading, for every integer below 2^53', () => {
-  fc.assert(
+test('all values survive writing and reading, for every integer below 2^53', async () => {
+  await fc.assert(
     fc.property(integer, integer, fc.uint8Array(), fc.string(), fc.double(), (a, b, bytes, text, float) => {
       const written = new ByteWriter(1).varint(a).u64(b).bytes(bytes).text(text).f64(float).copy();
       const reader = new ByteReader(written);
@@ -81,8 +81,8 @@ test('the writer refuses a negative or fractional number', () => {
   assert.throws(() => new ByteWriter().u64(1.5), /0 to 2\^53-1/);
 });
 
-test('the order of bytes is that of Buffer.compare', () => {
-  fc.assert(
+test('the order of bytes is that of Buffer.compare', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array(), fc.uint8Array(), (a, b) => {
       assert.equal(compareBytes(a, b), Buffer.compare(a, b));
     }),

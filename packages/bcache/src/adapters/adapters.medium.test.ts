@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { freePort, until } from '@dcache/testing';
 import fastify from 'fastify';
 import { Keyv } from 'keyv';
+import { Keyv as Keyv5 } from 'keyv5';
 import { pair } from '#test/local.js';
 import { MemoryHub } from '../bus/memory-bus.js';
 import { createCache } from '../cache.js';
@@ -11,27 +12,31 @@ import { fastifyBcache } from './fastify.js';
 import { KeyvBcache } from './keyv.js';
 import { type NextCacheEntry, type NextCacheHandler, nextCacheHandler, nextIsrCacheHandler } from './next.js';
 
-test('Keyv stores, expires and clears its values in a cache, and another node has them', async () => {
-  const [a, b] = await pair<unknown>();
-  const users = new Keyv({ store: new KeyvBcache(a), namespace: 'users' });
-  const elsewhere = new Keyv({ store: new KeyvBcache(b), namespace: 'users' });
-  const others = new Keyv({ store: new KeyvBcache(a), namespace: 'others' });
-  await users.set('1', { name: 'Ada' });
-  await others.set('1', 'other');
-  assert.deepEqual(await users.get('1'), { name: 'Ada' });
-  await until('it is elsewhere', () => b.stats().keys === 2);
-  assert.deepEqual(await elsewhere.get('1'), { name: 'Ada' });
-  assert.deepEqual(await users.getMany(['1', '2']), [{ name: 'Ada' }, undefined]);
-  assert.equal(await users.has('1'), true);
-  await users.set('short', 1, 20);
-  await until('it expired', () => !a.has('users:short') && !a.has('keyv:users:short'));
-  assert.equal(await users.get('short'), undefined);
-  await users.clear();
-  assert.equal(await users.get('1'), undefined);
-  assert.equal(await others.get('1'), 'other');
-  assert.equal(await others.delete('1'), true);
-  await Promise.all([a.close(), b.close()]);
-});
+for (const [version, KeyvOfVersion] of [
+  [5, Keyv5 as unknown as typeof Keyv],
+  [6, Keyv],
+] as const)
+  test(`Keyv ${version} stores, expires and clears its values in a cache, and another node has them`, async () => {
+    const [a, b] = await pair<unknown>();
+    const users = new KeyvOfVersion({ store: new KeyvBcache(a), namespace: 'users' });
+    const elsewhere = new KeyvOfVersion({ store: new KeyvBcache(b), namespace: 'users' });
+    const others = new KeyvOfVersion({ store: new KeyvBcache(a), namespace: 'others' });
+    await users.set('1', { name: 'Ada' });
+    await others.set('1', 'other');
+    assert.deepEqual(await users.get('1'), { name: 'Ada' });
+    await until('it is elsewhere', () => b.stats().keys === 2);
+    assert.deepEqual(await elsewhere.get('1'), { name: 'Ada' });
+    assert.deepEqual(await users.getMany(['1', '2']), [{ name: 'Ada' }, undefined]);
+    assert.equal(await users.has('1'), true);
+    await users.set('short', 1, 20);
+    await until('it expired', () => !a.has('users:short') && !a.has('keyv:users:short'));
+    assert.equal(await users.get('short'), undefined);
+    await users.clear();
+    assert.equal(await users.get('1'), undefined);
+    assert.equal(await others.get('1'), 'other');
+    assert.equal(await others.delete('1'), true);
+    await Promise.all([a.close(), b.close()]);
+  });
 
 test('the Fastify plugin opens a cache when the server starts, for all routes, and closes it with the server', async () => {
   const server = fastify();
@@ -251,8 +256,8 @@ test('with the ISR handler, all servers share pages, routes and fetches with the
 test('with useKeyPrefix: false, the store separates the namespaces of Keyv 5', async () => {
   const cache = await createCache<unknown>();
   const [users, others] = ['users', 'others'].map(
-    (namespace) => new Keyv({ store: new KeyvBcache(cache), namespace, useKeyPrefix: false }),
-  ) as [Keyv, Keyv];
+    (namespace) => new Keyv5({ store: new KeyvBcache(cache), namespace, useKeyPrefix: false }),
+  ) as [Keyv5, Keyv5];
   await users.set('1', 'a user');
   await others.set('1', 'another');
   assert.deepEqual([await users.get('1'), await others.get('1')], ['a user', 'another']);

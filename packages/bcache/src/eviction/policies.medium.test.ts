@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
 import { cacheWorkloads, exactLru, hitPercent } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createCache } from '../cache.js';
 import { evictionNames } from './policies.js';
 import { FrequencySketch } from './sketch.js';
@@ -25,7 +25,7 @@ for (const eviction of evictionNames) {
   test(`${eviction}: after any operation, the limit is observed and the entry that was just set exists`, async () => {
     const step = fc.record({ key: fc.nat(30), action: fc.constantFrom('set', 'set', 'get', 'get', 'delete') });
     await fc.assert(
-      fc.asyncProperty(fc.integer({ min: 1, max: 12 }), fc.array(step, { maxLength: 200 }), async (maxKeys, steps) => {
+      fc.property(fc.integer({ min: 1, max: 12 }), fc.array(step, { maxLength: 200 }), async (maxKeys, steps) => {
         const cache = await createCache<number>({ eviction, maxKeys });
         for (const { key, action } of steps) {
           if (action === 'get') cache.get(`${key}`);
@@ -45,7 +45,7 @@ for (const eviction of evictionNames)
   test(`${eviction}: with maxBytes, the entry just written stays, also if it replaces a smaller one`, async () => {
     const step = fc.record({ key: fc.nat(12), length: fc.integer({ min: 0, max: 300 }), isRead: fc.boolean() });
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 200 }), async (steps) => {
+      fc.property(fc.array(step, { maxLength: 200 }), async (steps) => {
         const cache = await createCache<string>({ eviction, maxBytes: 1000 });
         for (const { key, length, isRead } of steps) {
           if (isRead) cache.get(`${key}`);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runInNewContext } from 'node:vm';
 import { ArgumentError } from '@dcache/base';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { local } from '#test/local.js';
 import { serializeArguments } from './identity.js';
 
@@ -24,7 +24,7 @@ test('functions with the same name have separate keys, and two with the same sou
   assert.equal(await cache.namespace<string>('orders').wrap(other)(1), 'orders 1');
 });
 
-test('different arguments have different keys', () => {
+test('different arguments have different keys', async () => {
   class Point {
     readonly x: number;
     constructor(x: number) {
@@ -65,7 +65,7 @@ test('different arguments have different keys', () => {
     [`${'x'.repeat(2_000)}y`],
   ];
   assert.equal(new Set(different.map((args) => serializeArguments('f', args))).size, different.length);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.jsonValue()), (args) => {
       fc.pre(!JSON.stringify(args).includes('-0') && JSON.stringify(args).length < 1_000);
       assert.deepEqual(

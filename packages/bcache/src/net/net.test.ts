@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import { test } from 'node:test';
 import { BytesError, SeededRandom, silentLogger, systemClock, systemRandom } from '@dcache/base';
 import { until } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { listen, testBus } from '#test/bus-suite.js';
 import { MemoryHub } from '../bus/memory-bus.js';
 import { decodeMessage, encodeMessage, MessageType, readBatch } from '../core/replication/message.js';
@@ -47,17 +47,17 @@ testBus('GossipBus', async () => {
   };
 });
 
-test('messages are the same, in whatever chunks the stream arrives', () => {
-  fc.assert(
+test('messages are the same, in whatever chunks the stream arrives', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.uint8Array({ maxLength: 50 }), { maxLength: 8 }),
-      fc.infiniteStream(fc.integer({ min: 1, max: 20 })),
+      fc.iterator(fc.integer({ min: 1, max: 20 }), { minLength: Number.POSITIVE_INFINITY }),
       (messages, sizes) => {
         const stream = Buffer.concat(messages.map((message) => frame(message)));
         const found: Uint8Array[] = [];
         const reader = createMessageReader(maxMessageBytes, (message) => void found.push(message));
         for (let at = 0; at < stream.length; ) {
-          const size = sizes.next().value;
+          const size = sizes.next().value!;
           reader.push(stream.subarray(at, at + size));
           at += size;
         }
@@ -120,7 +120,7 @@ test('a peer with the key is accepted and gets the same stream key; proofs from 
   assert.throws(() => one.accept(new Uint8Array(0)), /the peer failed to prove that it has the key/);
 });
 
-test('another cluster, another key, no key, the same id and invalid messages are refused, each with its reason', () => {
+test('another cluster, another key, no key, the same id and invalid messages are refused, each with its reason', async () => {
   const key = randomBytes(32);
   const hello = (own: Identity): Uint8Array => writeHello(own, randomBytes(16)).bytes;
   const server = identity('b', key);
@@ -132,7 +132,7 @@ test('another cluster, another key, no key, the same id and invalid messages are
   assert.throws(() => readHello(server, hello(identity('a'))), /has no key/);
   assert.throws(() => readHello(identity('b'), hello(identity('a', key))), /this node has none/);
   assert.throws(() => readHello(server, hello(identity('b', key))), { code: 'duplicate-id' });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       assert.throws(
         () => readHello(server, bytes),
@@ -142,7 +142,7 @@ test('another cluster, another key, no key, the same id and invalid messages are
   );
 });
 
-test('an invalid message is a BytesError, whatever its bytes', () => {
+test('an invalid message is a BytesError, whatever its bytes', async () => {
   const known = [
     encodeMessage({ type: MessageType.pull, origin: 'a/1', from: 1, to: 9 }),
     encodeMessage({
@@ -164,7 +164,7 @@ test('an invalid message is a BytesError, whatever its bytes', () => {
       }),
     ),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, (message) => {
       for (const decode of [decodeMessage, readBatch, decodeLease]) {
         try {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createCache } from '../cache.js';
 import { type CopyMode, createCopier } from './copy.js';
 
@@ -21,7 +21,7 @@ function objectsOf(value: unknown, found = new Set<object>()): Set<object> {
   return found;
 }
 
-test('readers get equal values, and share only frozen objects', () => {
+test('readers get equal values, and share only frozen objects', async () => {
   const anything = fc.anything({
     withDate: true,
     withMap: true,
@@ -30,7 +30,7 @@ test('readers get equal values, and share only frozen objects', () => {
     withBoxedValues: true,
   });
   const { encode } = createCopier('clone');
-  fc.assert(
+  await fc.assert(
     fc.property(anything, fc.boolean(), fc.constantFrom('freeze', 'clone'), (part, isCircular, mode) => {
       const value: unknown[] = [part];
       if (isCircular) value.unshift({ parent: value }, { part });

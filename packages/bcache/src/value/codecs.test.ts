@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BytesError } from '@dcache/base';
 import { boundaryIntegers, boundaryTexts, toCharacter } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type Change, ChangeKind, maxTags } from '../core/record/change.js';
 import { latestStamp } from '../core/record/cluster-time.js';
 import { decodeMessage, encodeMessage, MessageType, statusEntry } from '../core/replication/message.js';
@@ -44,13 +44,13 @@ const change: fc.Arbitrary<Change> = fc
 const record = fc.option(change, { nil: undefined });
 
 /** Checks messages of the given types, with these fields. */
-function checkCodec<Message extends { readonly type: number }>(
+async function checkCodec<Message extends { readonly type: number }>(
   encode: (message: Message) => Uint8Array,
   decode: (bytes: Uint8Array) => Message,
   formats: Readonly<Record<Message['type'], Record<string, fc.Arbitrary<unknown>>>>,
-): void {
+): Promise<void> {
   for (const [type, fields] of Object.entries<Record<string, fc.Arbitrary<unknown>>>(formats))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.record(fields), (values) => {
         const message = { type: Number(type), ...values } as Message;
         assert.deepEqual(decode(encode(message)), message);
@@ -59,12 +59,12 @@ function checkCodec<Message extends { readonly type: number }>(
     );
 }
 
-test('messages between replicators are decoded as they were encoded', () => {
+test('messages between replicators are decoded as they were encoded', async () => {
   const origin = text.filter((name) => name !== '');
   const position = fc.record({ origin, seen: integer, dot: integer, reach: integer }, plain);
   const status = fc.record({ keys: fc.nat(), isPartial: flag, isClosing: flag }, plain).map(statusEntry);
   const entries = fc.array(fc.oneof(position, status));
-  checkCodec(encodeMessage, decodeMessage, {
+  await checkCodec(encodeMessage, decodeMessage, {
     [MessageType.positions]: { wantsReply: flag, nowMs: integer, echoMs: integer, entries },
     [MessageType.pull]: { origin: text, from: integer, to: integer },
     [MessageType.tooOld]: { origin: text, reach: integer },
@@ -78,20 +78,20 @@ test('messages between replicators are decoded as they were encoded', () => {
   });
 });
 
-test('messages about leases, waits and updates are decoded as they were encoded', () => {
+test('messages about leases, waits and updates are decoded as they were encoded', async () => {
   const outcome = fc.constantFrom(...Object.values(LeaseOutcome));
-  checkCodec(encodeLease, decodeLease, {
+  await checkCodec(encodeLease, decodeLease, {
     [LeaseType.ask]: { id: integer, ...key, leaseMs: span, wait: fc.constantFrom(...Object.values(LeaseWait)) },
     [LeaseType.grant]: { id: integer },
     [LeaseType.done]: { id: integer, outcome, record },
     [LeaseType.release]: { ...key, outcome },
   });
   const waiter = fc.record({ node: text, id: integer, isFill: flag }, plain);
-  checkCodec(encodeWait, decodeWait, {
+  await checkCodec(encodeWait, decodeWait, {
     [WaitType.probe]: { isFill: flag, ...key, from: waiter, round: integer, victim: waiter, isForHolder: flag },
     [WaitType.yield]: { id: integer },
   });
-  checkCodec(encodeUpdate, decodeUpdate, {
+  await checkCodec(encodeUpdate, decodeUpdate, {
     [UpdateType.lock]: { id: integer, ...key, known: stamp, leaseMs: span },
     [UpdateType.locked]: { id: integer, ...key, stamp, floor: stamp, record },
     [UpdateType.write]: { id: integer, ...key, record },
@@ -101,8 +101,8 @@ test('messages about leases, waits and updates are decoded as they were encoded'
   });
 });
 
-test('a record of the second tier is decoded as it was encoded', () => {
-  fc.assert(
+test('a record of the second tier is decoded as it was encoded', async () => {
+  await fc.assert(
     fc.property(change, (one) => {
       const read = readRecord(writeRecord(one))!;
       assert.deepEqual({ ...read, value: new Uint8Array(read.value) }, one);
@@ -110,8 +110,8 @@ test('a record of the second tier is decoded as it was encoded', () => {
   );
 });
 
-test('the encoders refuse what the decoders would refuse', () => {
-  const [valid] = fc.sample(change, 1) as [Change];
+test('the encoders refuse what the decoders would refuse', async () => {
+  const [valid] = (await fc.sample(change, { numRuns: 1 })) as [Change];
   const longest = 'é'.repeat(32_768);
   const tags = new Array<string>(maxTags).fill('t');
   assert.ok(readRecord(writeRecord({ ...valid, key: longest, space: longest, tags, dot: latestStamp })));

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BytesError } from '@dcache/base';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CacheError } from '../errors.js';
 import { createCopier } from './copy.js';
 import { decodeValue } from './decode.js';
@@ -19,11 +19,9 @@ const anything = fc.anything({
   withBoxedValues: true,
 });
 
-test('a decoded value equals the copy of structuredClone', () => {
-  fc.assert(
+test('a decoded value equals the copy of structuredClone', async () => {
+  await fc.assert(
     fc.property(anything, (value) => {
-      // In Node.js 20, an invalid date is not equal to itself in assertions. Another test covers it.
-      fc.pre(!fc.stringify(value).includes('Date(NaN)'));
       assert.deepStrictEqual(roundTrip(value), structuredClone(value));
     }),
     { numRuns: 500 },
@@ -98,11 +96,11 @@ test('a function, a symbol, a promise or shared memory is refused, and the error
   assert.deepEqual(roundTrip({ a: 1 }), { a: 1 });
 });
 
-test('bytes that are not a complete value are an error', () => {
+test('bytes that are not a complete value are an error', async () => {
   const bytes = encodeValue({ list: [1, 'two', new Map([['three', new Uint8Array(4)]])], date: new Date(5) });
   for (let end = 0; end < bytes.length; end++)
     assert.throws(() => decodeValue(bytes.subarray(0, end)), BytesError, `cut at ${end}`);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(bytes.length - 1), fc.nat(255), (at, value) => {
       const changed = bytes.slice();
       changed[at] = value;

@@ -32,7 +32,7 @@ export function speaksHttp2(target: Target, timeoutMs: number, signal: AbortSign
   return probe(timeoutMs, signal, (settle) => {
     const socket = connect(target, () => socket.write(hello));
     let received = Buffer.alloc(0);
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       received = Buffer.concat([received, chunk]);
       // A frame starts with a 3-byte length and its type. A SETTINGS frame is short, so its first byte is 0.
       if (received.length >= 4) settle(received[3] === settingsFrameType && received[0] === 0);

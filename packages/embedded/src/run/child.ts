@@ -1,6 +1,6 @@
 import { accessSync, constants, existsSync, statSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import spawn from 'cross-spawn';
+import { spawn, spawnSync } from 'cross-spawn';
 import { repeatedSignalMs } from 'dcache/embedding/application';
 import type { RunCommandLine } from './command-line.js';
 import { GroupWatcher } from './group-watcher.js';
@@ -81,7 +81,7 @@ export async function runChild(
   stop.addEventListener('abort', () => {
     // Windows has no signals, and ending `cmd.exe` would leave the application running.
     if (process.platform !== 'win32') tree.deliver('SIGTERM', /* wasSentToGroup */ false);
-    else if (tree.root !== undefined) spawn.sync('taskkill', ['/f', '/t', '/pid', String(tree.root)]);
+    else if (tree.root !== undefined) spawnSync('taskkill', ['/f', '/t', '/pid', String(tree.root)]);
     setTimeout(() => tree.kill(), graceMs).unref();
   });
   const exitStatus = await new Promise<ExitStatus>((resolve, reject) => {

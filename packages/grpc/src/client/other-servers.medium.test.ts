@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { constants, createServer as createHttp2Server } from 'node:http2';
+import { constants, createServer as createHttp2Server, type ServerHttp2Stream } from 'node:http2';
 import { type AddressInfo, connect, createServer, type Server as NetServer } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { type TestContext, test } from 'node:test';
@@ -122,7 +122,7 @@ test('nghttp2 accepts large headers, small windows and a changing header table, 
     paddingStrategy: constants.PADDING_STRATEGY_MAX,
   });
   let calls = 0;
-  server.on('stream', (stream, headers) => {
+  server.on('stream', (stream: ServerHttp2Stream, headers) => {
     if (++calls % 3 === 0) stream.session!.settings({ headerTableSize: [4_096, 1_100, 0, 65_536][(calls / 3) % 4]! });
     stream.respond({ 'content-type': 'application/grpc', filler: '~'.repeat(20_000) }, { waitForTrailers: true });
     stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': headers['token'] === token ? 0 : 16 }));

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { heapGrowth } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Stream } from './stream.js';
 import { StreamTable } from './stream-table.js';
 
 const make = (id: number): Stream<unknown> => new Stream(id, 0, 0);
 
-test('the table has the streams that were added and not deleted, in the order of their ids', () => {
+test('the table has the streams that were added and not deleted, in the order of their ids', async () => {
   const steps = fc.array(fc.record({ skipped: fc.integer({ min: 0, max: 40 }), deleted: fc.nat(200) }), {
     maxLength: 100,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (all) => {
       const table = new StreamTable<unknown>();
       const expected = new Map<number, Stream<unknown>>();

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create, type DescMessage, fromBinary, toBinary } from '@bufbuild/protobuf';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ConditionType, noTtl } from '../command.js';
 import {
   GetRequestSchema,
@@ -20,14 +20,14 @@ const bytes = fc
 const number = fc.constantFrom(0, 1, 127, 128, 2 ** 31, 2 ** 32, Number.MAX_SAFE_INTEGER);
 const optional = <T>(value: fc.Arbitrary<T>) => fc.option(value, { nil: undefined });
 
-test('requests have the same bytes as with the protobuf library', () => {
+test('requests have the same bytes as with the protobuf library', async () => {
   const level = fc.constantFrom(undefined, 'local', 'lease', 'linearizable' as const);
   const condition = optional(fc.record({ type: fc.constantFrom(...Object.values(ConditionType)), revision: number }));
   const write = fc.record({ key: bytes, value: bytes, ttlMs: fc.oneof(number, fc.constant(noTtl)), condition });
   const stamp = optional(
     fc.record({ session: number, sequence: number, lowestUnanswered: number, after: optional(number) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(write, stamp, level, (init, session, consistency) => {
       const get = v1GetRequest(init.key, consistency);
       assert.ok(encodeGetRequest(get)!.equals(toBinary(GetRequestSchema, get)));
@@ -49,10 +49,10 @@ test('a number above 2^53 is encoded exactly, by the library', () => {
   assert.equal(fromBinary(SetRequestSchema, cacheServiceV1.set.requestSerialize(request)).ttlMs, request.ttlMs);
 });
 
-test('usual responses are decoded without the library, and damaged ones never differently', () => {
+test('usual responses are decoded without the library, and damaged ones never differently', async () => {
   const entry = optional(fc.record({ value: bytes, revision: number.map(BigInt), ttlMs: number.map(BigInt) }));
   const damage = fc.array(fc.tuple(fc.integer({ min: -24, max: 12 }), fc.nat(255)), { maxLength: 2 });
-  fc.assert(
+  await fc.assert(
     fc.property(entry, damage, (found, changes) => {
       const check = (
         schema: DescMessage,

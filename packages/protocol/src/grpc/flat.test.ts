@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { seedCount } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { GetResponseSchema, SetRequestSchema } from '../gen/cache_pb.js';
 import { readFlat, writeFlat } from './flat.js';
 
 /** Lengths below and above the limits of a varint's size. */
 const length = fc.constantFrom(0, 1, 5, 127, 128, 300, 16_383, 16_384, 70_000);
 
-test('a request gives the same result as with the protobuf library, and keeps its bytes', () => {
-  fc.assert(
+test('a request gives the same result as with the protobuf library, and keeps its bytes', async () => {
+  await fc.assert(
     fc.property(length, length, (keyBytes, valueBytes) => {
       const key = 'k'.repeat(keyBytes);
       const value = new Uint8Array(valueBytes).fill(200);
@@ -25,7 +25,7 @@ test('a request gives the same result as with the protobuf library, and keeps it
   );
 });
 
-test('other bytes are left to the library', () => {
+test('other bytes are left to the library', async () => {
   const seed = toBinary(SetRequestSchema, create(SetRequestSchema, { key: 'key-1', value: new Uint8Array(130) }));
   const almost = fc
     .array(fc.record({ at: fc.nat(seed.length - 1), to: fc.nat(255) }), { maxLength: 3 })
@@ -36,7 +36,7 @@ test('other bytes are left to the library', () => {
     });
   const cut = fc.tuple(almost, fc.nat(20)).map(([bytes, by]) => bytes.subarray(0, bytes.length - by));
   const headed = fc.uint8Array({ maxLength: 12 }).map((rest) => Uint8Array.of(0x0a, ...rest));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(almost, cut, headed), (bytes) => {
       const read = readFlat('pb.SetRequest', bytes, true);
       if (!read) return;
@@ -47,8 +47,8 @@ test('other bytes are left to the library', () => {
   );
 });
 
-test('a response has the same bytes as with the library', () => {
-  fc.assert(
+test('a response has the same bytes as with the library', async () => {
+  await fc.assert(
     fc.property(length, (valueBytes) => {
       const value = new Uint8Array(valueBytes).fill(7);
       const bytes = toBinary(GetResponseSchema, create(GetResponseSchema, { value }));

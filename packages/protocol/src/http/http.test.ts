@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fromUtf8, utf8 } from '@dcache/base';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { checkReply } from '../check-reply.js';
 import { ReplyType } from '../command.js';
 import { DcacheError } from '../errors.js';
@@ -34,8 +34,8 @@ test('the key is the path without its first slash, percent-decoded', () => {
   assert.equal(keyOf('/%2D/x'), '-/x');
 });
 
-test('every key of any bytes can be encoded in a path', () => {
-  fc.assert(
+test('every key of any bytes can be encoded in a path', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 20 }), (key) => {
       const path = `/${[...key].map((byte) => `%${byte.toString(16).padStart(2, '0')}`).join('')}`;
       const request = parseHttpRequest('DELETE', path, {}, defaultLimits);

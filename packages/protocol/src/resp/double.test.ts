@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { numberPartOf, parseAnyDouble, parseDouble } from './double.js';
 
 const infinity = Number.POSITIVE_INFINITY;
@@ -37,8 +37,8 @@ test('numbers are read as strtod reads them, and those out of range are refused 
   }
 });
 
-test('the hexadecimal form of a double is read as that double', () => {
-  fc.assert(
+test('the hexadecimal form of a double is read as that double', async () => {
+  await fc.assert(
     fc.property(fc.double({ min: 0, noNaN: true, noDefaultInfinity: true }), (value) => {
       const [bits] = new BigUint64Array(Float64Array.of(value).buffer);
       const exponent = Number(bits! >> 52n);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BytesError, utf8 } from '@dcache/base';
 import { boundaryIntegers, boundaryTexts, toCharacter } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ConditionType } from '../command.js';
 import { DcacheError } from '../errors.js';
 import { decodeJobRequest, decodeJobResults, encodeJobRequest, encodeJobResults, type RemoteJob } from './job-codec.js';
@@ -23,7 +23,7 @@ const current: RemoteJob = {
 };
 const head = { nonce: 5, number: 3, isEnd: true };
 
-test('jobs are decoded as they were encoded', () => {
+test('jobs are decoded as they were encoded', async () => {
   const condition = fc.record({ type: fc.constant(ConditionType.revision), revision: integer }, plain);
   const step = fc.record(
     {
@@ -39,10 +39,10 @@ test('jobs are decoded as they were encoded', () => {
     plain,
   );
   const request = fc.record({ number: integer, term: integer, nonce: integer, jobs: fc.array(job, few) }, plain);
-  fc.assert(fc.property(request, (one) => assert.deepEqual(decodeJobRequest(encodeJobRequest(one)), one)));
+  await fc.assert(fc.property(request, (one) => assert.deepEqual(decodeJobRequest(encodeJobRequest(one)), one)));
 });
 
-test('a client gets the same bytes from a result as from the reply itself', () => {
+test('a client gets the same bytes from a result as from the reply itself', async () => {
   const simple = fc.oneof<fc.Arbitrary<RespReply>[]>(
     ...[bytes, text, fc.maxSafeInteger(), fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n), fc.boolean()],
     fc.constantFrom(undefined, nullArray, ok, new RespMap([['a', 1]]), new RespDouble(1.5, '1.50')),
@@ -50,7 +50,7 @@ test('a client gets the same bytes from a result as from the reply itself', () =
     text.map((message) => new RespError(message)),
   );
   const replies = fc.array(fc.oneof(simple, fc.array(simple, few)), few);
-  fc.assert(
+  await fc.assert(
     fc.property(replies, fc.constantFrom(2, 3), integer, (outcomes, version, revision) => {
       const sent = { outcomes, revision, revisions: [revision], neededBytes: revision, lacksScript: true };
       const encoded = encodeJobResults({ ...head, results: [[7, sent, version]] });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { encodeRespReply, RespReplyWriter } from './reply-writer.js';
 
 test('many small replies take few parts', () => {
@@ -15,9 +15,9 @@ test('integers are written exactly at each number of digits, and beyond 32 bits'
     assert.equal(String(encodeRespReply(value, 2)), `:${value}\r\n`);
 });
 
-test('parts contain exactly the replies since the last ones, whatever their sizes, and later replies do not change them', () => {
+test('parts contain exactly the replies since the last ones, whatever their sizes, and later replies do not change them', async () => {
   const size = fc.oneof(fc.nat(20), fc.nat(5_000), fc.constantFrom(16_383, 16_384, 65_536));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.array(size, { maxLength: 40, size: 'max' }), { maxLength: 5 }), (turns) => {
       const writer = new RespReplyWriter();
       let fill = 0;

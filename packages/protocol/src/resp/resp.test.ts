@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   encodeRespReply,
   nullArray,
@@ -35,8 +35,8 @@ describe('requests', () => {
   const latin1 = fc.uint8Array({ maxLength: 40 }).map((some) => Buffer.from(some).toString('latin1'));
   const command = fc.array(latin1, { minLength: 1, maxLength: 5 });
 
-  test('do not depend on how the stream was split', () => {
-    fc.assert(
+  test('do not depend on how the stream was split', async () => {
+    await fc.assert(
       fc.property(fc.array(command, { maxLength: 6 }), fc.array(fc.nat(200)), (commands, cuts) => {
         const whole = Buffer.concat(commands.map(encode));
         const places = [0, ...cuts.filter((at) => at < whole.length).sort((a, b) => a - b), whole.length];
@@ -46,9 +46,9 @@ describe('requests', () => {
     );
   });
 
-  test('that are invalid are refused or incomplete, without other effects', () => {
+  test('that are invalid are refused or incomplete, without other effects', async () => {
     const likely = fc.constantFrom('*', '$', '\r\n', '\n', '1', '-1', '3', '"', "'", '\\x', ' ', 'GET', '\0');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.oneof(likely, latin1)), (parts) => {
         try {
           read([bytes(parts.join(''))]);

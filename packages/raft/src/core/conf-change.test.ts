@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   asConfChangeV2,
   type ConfChange,
@@ -29,8 +29,8 @@ const v2: fc.Arbitrary<ConfChange> = fc.record(
   { ...plain, requiredKeys: ['transition', 'changes'] },
 );
 
-test('a configuration change survives encoding and decoding', () => {
-  fc.assert(
+test('a configuration change survives encoding and decoding', async () => {
+  await fc.assert(
     fc.property(fc.oneof(v1, v2), (change) => {
       assert.deepEqual(decodeConfChange(confChangeEntryType(change), encodeConfChange(change)), change);
     }),
@@ -52,8 +52,8 @@ test("the encoding is that of etcd's raftpb and never changes", () => {
   );
 });
 
-test('decoding of invalid bytes returns undefined', () => {
-  fc.assert(
+test('decoding of invalid bytes returns undefined', async () => {
+  await fc.assert(
     fc.property(fc.constantFrom(EntryType.confChange, EntryType.confChangeV2), fc.uint8Array(), (kind, bytes) => {
       const change = decodeConfChange(kind, bytes);
       if (change !== undefined) assert.equal(confChangeEntryType(change), kind);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type ConfChangeSingle, ConfChangeType } from './conf-change.js';
 import {
   applySimpleChange,
@@ -57,8 +57,8 @@ function quorums({ voters, votersOutgoing }: ConfState): readonly ReadonlySet<No
   return majorities(voters).flatMap((first) => outgoing.map((second) => new Set([...first, ...second])));
 }
 
-test('any quorum before a change and any quorum after it have a common node (thesis §4.1, §4.3)', () => {
-  fc.assert(
+test('any quorum before a change and any quorum after it have a common node (thesis §4.1, §4.3)', async () => {
+  await fc.assert(
     fc.property(steps, (path) => {
       walk(path, (before, after) => {
         for (const first of quorums(before))
@@ -73,8 +73,8 @@ test('any quorum before a change and any quorum after it have a common node (the
   );
 });
 
-test('every change keeps the invariants of a configuration, and a snapshot can restore the result', () => {
-  fc.assert(
+test('every change keeps the invariants of a configuration, and a snapshot can restore the result', async () => {
+  await fc.assert(
     fc.property(steps, (path) => {
       walk(path, (_, after) => {
         assert.ok(after.voters.length > 0);

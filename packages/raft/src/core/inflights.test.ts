@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Inflights } from './inflights.js';
 
-test('the inflight window behaves like a plain list of appends', () => {
+test('the inflight window behaves like a plain list of appends', async () => {
   const step = fc.oneof(
     fc.record({ add: fc.nat(50) }),
     fc.record({ freeTo: fc.nat(60) }),
     fc.record({ reset: fc.constant(true) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 20 }),
       fc.integer({ min: 1, max: 300 }),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { MemoryLog } from '#test/memory-log.js';
 import { entriesSize, entrySize } from './entry-size.js';
 import { RaftLog } from './log.js';
@@ -83,8 +83,8 @@ const layout = fc.record({
   maxBytes: fc.oneof(fc.integer({ min: 1, max: 400 }), fc.constant(Number.POSITIVE_INFINITY)),
 });
 
-test('a slice has as many entries as fit, and at least one, in storage and in memory', () => {
-  fc.assert(
+test('a slice has as many entries as fit, and at least one, in storage and in memory', async () => {
+  await fc.assert(
     fc.property(layout, ({ sizes, split, lo, hi, maxBytes }) => {
       const all = sizes.map((size, i) => entry(1 + i, 1, size));
       const storage = new MemoryLog();
@@ -103,9 +103,9 @@ test('a slice has as many entries as fit, and at least one, in storage and in me
   );
 });
 
-test("after an append, a follower's log is a prefix of the leader's, whatever it contained before (Raft §5.3, log matching)", () => {
+test("after an append, a follower's log is a prefix of the leader's, whatever it contained before (Raft §5.3, log matching)", async () => {
   const terms = fc.array(fc.integer({ min: 1, max: 3 }), { maxLength: 8 }).map((list) => list.sort((a, b) => a - b));
-  fc.assert(
+  await fc.assert(
     fc.property(terms, terms, fc.nat(8), fc.nat(8), fc.nat(8), (own, leaders, split, start, length) => {
       // Entries with the same index and term are identical, and so are all entries before them.
       const shared = own.findIndex((term, i) => term !== leaders[i]);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { NodeId } from './message.js';
 import { committedIndex, majorityIndex, majorityVote, type VoteResult, voteResult } from './quorum.js';
 
@@ -28,8 +28,8 @@ function asMap<T>(dictionary: Record<string, T>): ReadonlyMap<NodeId, T> {
   return new Map(Object.entries(dictionary).map(([id, value]) => [Number(id), value]));
 }
 
-test('the committed index is the highest that a majority has stored (Raft §5.3)', () => {
-  fc.assert(
+test('the committed index is the highest that a majority has stored (Raft §5.3)', async () => {
+  await fc.assert(
     fc.property(voters, matches, (ids, stored) => {
       const indexes = asMap(stored);
       const source = { matchIndex: (id: NodeId) => indexes.get(id) };
@@ -41,8 +41,8 @@ test('the committed index is the highest that a majority has stored (Raft §5.3)
   );
 });
 
-test('a joint configuration commits what a majority of each half has stored (thesis §4.3)', () => {
-  fc.assert(
+test('a joint configuration commits what a majority of each half has stored (thesis §4.3)', async () => {
+  await fc.assert(
     fc.property(voters, voters, matches, (first, second, stored) => {
       const indexes = asMap(stored);
       const at = (id: NodeId): number => indexes.get(id) ?? 0;
@@ -54,8 +54,8 @@ test('a joint configuration commits what a majority of each half has stored (the
   );
 });
 
-test('a vote is won with a majority, and lost when a majority is impossible (Raft §5.2)', () => {
-  fc.assert(
+test('a vote is won with a majority, and lost when a majority is impossible (Raft §5.2)', async () => {
+  await fc.assert(
     fc.property(voters, votes, (ids, given) => {
       const said = asMap(given);
       assert.equal(majorityVote(ids, said), naiveVote(ids, said));
@@ -63,8 +63,8 @@ test('a vote is won with a majority, and lost when a majority is impossible (Raf
   );
 });
 
-test('a joint vote is won if both halves win, and lost if one loses', () => {
-  fc.assert(
+test('a joint vote is won if both halves win, and lost if one loses', async () => {
+  await fc.assert(
     fc.property(voters, voters, votes, (first, second, given) => {
       const said = asMap(given);
       const halves = [naiveVote(first, said), naiveVote(second, said)];
@@ -74,8 +74,8 @@ test('a joint vote is won if both halves win, and lost if one loses', () => {
   );
 });
 
-test('later votes do not change a result', () => {
-  fc.assert(
+test('later votes do not change a result', async () => {
+  await fc.assert(
     fc.property(voters, voters, votes, votes, (first, second, given, later) => {
       const said = asMap(given);
       const result = voteResult(first, second, said);

@@ -54,15 +54,6 @@ const mailboxBytes = 1024 * 1024;
 /** Enough for the longest path. */
 const lockBytes = 128 * 1024;
 
-/** `Atomics.waitAsync` exists in Node, but not in the types of ES2023. */
-const { waitAsync } = Atomics as unknown as {
-  readonly waitAsync: (
-    fields: Int32Array,
-    field: number,
-    value: number,
-  ) => { readonly async: false } | { readonly async: true; readonly value: Promise<unknown> };
-};
-
 /** Identifies this worker, because other workers may import this file too. */
 interface WorkerData {
   readonly role: 'raft write worker';
@@ -172,7 +163,7 @@ async function sendRequest(
   Atomics.notify(fields, Field.requested);
   // Check again after each wake-up, which may be a late notification for the previous write.
   while (Atomics.load(fields, Field.done) === previousSequence) {
-    const waitResult = waitAsync(fields, Field.done, previousSequence);
+    const waitResult = Atomics.waitAsync(fields, Field.done, previousSequence);
     if (waitResult.async)
       await new Promise<void>((resolve, reject) => {
         target.fail = reject;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type Entry, EntryType } from '../core/message.js';
 import { ArchivedEntry, EntryArchive } from './entry-archive.js';
 import { EntryLog, entryWeight } from './entry-log.js';
@@ -12,7 +12,7 @@ const entry = (index: number, bytes: number, fill = index): Entry => ({
   data: new Uint8Array(bytes).fill(fill),
 });
 
-test('a log returns its entries unchanged while it archives, replaces and removes others', () => {
+test('a log returns its entries unchanged while it archives, replaces and removes others', async () => {
   const size = fc.constantFrom(0, 1, 30_000, 65_536, 65_537);
   const change = fc.record({
     kind: fc.constantFrom('append', 'append', 'append', 'replace', 'compact', 'compact', 'reset'),
@@ -20,7 +20,7 @@ test('a log returns its entries unchanged while it archives, replaces and remove
     share: fc.integer({ min: 0, max: 100 }),
   });
   let archived = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(change, { minLength: 12, maxLength: 12 }), (changes) => {
       const log = new EntryLog();
       const read: [Entry, Entry][] = [];

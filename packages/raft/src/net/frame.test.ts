@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { RaftError } from '../errors.js';
 import { createFrameReader, encodeFrame, FrameKind } from './frame.js';
 
@@ -24,9 +24,9 @@ test('a frame is a big-endian length, a kind and a payload (golden bytes)', () =
   assert.deepEqual({ ...FrameKind }, { raft: 1, snapshot: 2, snapshotAck: 3, ping: 4, pong: 5, application: 64 });
 });
 
-test('the decoded frames do not depend on how the stream was split', () => {
+test('the decoded frames do not depend on how the stream was split', async () => {
   const frame = fc.record({ kind: fc.integer({ min: 0, max: 255 }), payload: fc.uint8Array({ maxLength: 40 }) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(frame, { maxLength: 8 }), fc.array(fc.nat(1000), { maxLength: 30 }), (frames, cuts) => {
       const stream = Buffer.concat(frames.map(({ kind, payload }) => encodeFrame(kind, payload)));
       const expected = frames.map(({ kind, payload }) => ({ kind, hex: Buffer.from(payload).toString('hex') }));

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type Entry, EntryType, type Message, MessageType, makeMessage, type NodeId } from '../core/message.js';
 import { RaftError } from '../errors.js';
 import { decodeMessages, encodeMessages } from './codec.js';
@@ -87,14 +87,14 @@ const ack: fc.Arbitrary<SnapshotAck> = record({
   ),
 });
 
-test('messages, snapshot pieces and acknowledgements survive encoding and decoding', () => {
-  fc.assert(
+test('messages, snapshot pieces and acknowledgements survive encoding and decoding', async () => {
+  await fc.assert(
     fc.property(fc.array(message, { maxLength: 5 }), (messages) => {
       assert.deepEqual(decodeMessages(encodeMessages(messages)), messages);
     }),
   );
-  fc.assert(fc.property(piece, (one) => assert.deepEqual(decodeSnapshotPiece(encodeSnapshotPiece(one)), one)));
-  fc.assert(fc.property(ack, (one) => assert.deepEqual(decodeSnapshotAck(encodeSnapshotAck(one)), one)));
+  await fc.assert(fc.property(piece, (one) => assert.deepEqual(decodeSnapshotPiece(encodeSnapshotPiece(one)), one)));
+  await fc.assert(fc.property(ack, (one) => assert.deepEqual(decodeSnapshotAck(encodeSnapshotAck(one)), one)));
 });
 
 test('the encoding is that of version 1 (golden bytes)', () => {
@@ -124,19 +124,19 @@ function survives(decode: (bytes: Uint8Array) => unknown, bytes: Uint8Array): vo
   }
 }
 
-test('decoding invalid bytes throws only RaftErrors', () => {
+test('decoding invalid bytes throws only RaftErrors', async () => {
   for (const decode of [decodeMessages, decodeSnapshotPiece, decodeSnapshotAck]) {
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => survives(decode, bytes)),
       { numRuns: 1000 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) =>
         survives(decode, Buffer.concat([Uint8Array.of(1), bytes])),
       ),
     );
   }
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(message, { minLength: 1, maxLength: 3 }), fc.nat(), fc.nat(255), (messages, at, value) => {
       const bytes = encodeMessages(messages);
       bytes[at % bytes.length] = value;

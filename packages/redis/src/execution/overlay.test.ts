@@ -5,7 +5,7 @@ import { CommandType, noTtl, ReplyType, type TransactionWrite, UpdateType } from
 import { CacheContent, Overlay } from '@dcache/state';
 import { Store } from '@dcache/store';
 import { seedCount } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { collectionUpdate, putOperation, removeOperation } from '../command/collections.js';
 import type { Entries } from '../command/command.js';
 import { commands } from '../connection/table.js';
@@ -85,7 +85,7 @@ test('consecutive items for one collection become one write, unless clients are 
   assert.deepEqual(written(false).flat(), fields);
 });
 
-test('the joined writes of lists have the effect of the single commands', () => {
+test('the joined writes of lists have the effect of the single commands', async () => {
   const key = fc.constantFrom('a', 'b');
   const element = fc.nat(9).map(String);
   const end = fc.constantFrom('LEFT', 'RIGHT');
@@ -110,7 +110,7 @@ test('the joined writes of lists have the effect of the single commands', () => 
     const lists = ['a', 'b'].map((name) => content.store.get(utf8(name))?.collection?.range(0, 1_000));
     return { lists, count: writes.length };
   };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(words, { maxLength: 40, size: 'max' }), (all) => {
       assert.deepEqual(run(all, false).lists, run(all, true).lists);
     }),

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { boundaryTexts, toCharacter } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { FunctionLibraries, type FunctionLibrary, functionFlags, parseLibraryName } from './function-libraries.js';
 
 const library = (name: string, ...functions: readonly string[]): FunctionLibrary => ({
@@ -50,7 +50,7 @@ test('two functions of all libraries cannot have the same name', () => {
   assert.throws(() => before.with(many, false), /at most 1000 libraries/);
 });
 
-test('any libraries are decoded as they were encoded', () => {
+test('any libraries are decoded as they were encoded', async () => {
   const text = fc.oneof(fc.constantFrom(...boundaryTexts), fc.string({ unit: fc.nat().map(toCharacter) }));
   const plain = { noNullPrototype: true } as const;
   const one = fc.record(
@@ -60,7 +60,7 @@ test('any libraries are decoded as they were encoded', () => {
   const libraries = fc.array(fc.record({ name: text, code: fc.uint8Array(), functions: fc.array(one) }, plain), {
     maxLength: 4,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(libraries, (any) => {
       // The names of functions must differ.
       const all = any.map((library, i) => ({

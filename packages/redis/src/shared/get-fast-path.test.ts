@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { encodeRespReply, RespRequestReader, typedValue } from '@dcache/protocol';
 import { Store } from '@dcache/store';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { GetFastPath } from './get-fast-path.js';
 
 const fastPath = new GetFastPath();
@@ -70,12 +70,12 @@ test('any other command, and everything after it, is left to the general path', 
   for (let length = 0; length < whole.length; length++) assert.deepEqual(run(whole.subarray(0, length)), [length, '']);
 });
 
-test('each command is executed once, however its bytes are divided into chunks', () => {
+test('each command is executed once, however its bytes are divided into chunks', async () => {
   const command = fc.oneof(
     fc.constantFrom('a', 'none', 'empty', 'html', 'bytes').map((key) => ['GET', key]),
     fc.array(fc.constantFrom('GET', 'a', 'ping', ''), { minLength: 1, maxLength: 3 }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(command, { maxLength: 20 }), fc.array(fc.nat(40), { minLength: 1 }), (commands, cuts) => {
       const reader = new RespRequestReader({ maxArgumentBytes: 1_000, maxCommandBytes: 10_000 });
       const all = Buffer.concat(commands.map((args) => bytesOf(...args)));

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seedCount } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { matches } from '../syntax/glob.js';
 import { PatternIndex } from './pattern-index.js';
 
-test('the candidates for a text contain each pattern that matches it once, and no deleted one', () => {
+test('the candidates for a text contain each pattern that matches it once, and no deleted one', async () => {
   const part = fc.constantFrom('a', 'b', 'ab', 'abab', '*', '*', '?', '[ab]', '[^a]', '\\a', '\\*', '\\', '[', ']');
   const pattern = fc.array(part, { maxLength: 5 }).map((parts) => parts.join(''));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.uniqueArray(pattern, { minLength: 30, maxLength: 60 }),
       fc.stringMatching(/^[ab*\\]{0,8}$/),

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { checkPattern, limitedMatcher, matches } from './glob.js';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1');
 
-test('a pattern gives the same result for long and short texts', () => {
+test('a pattern gives the same result for long and short texts', async () => {
   // No pattern contains the separator, so `pattern|*` matches the long text exactly if `pattern` matches its first
   // part.
   const tail = `|${'x'.repeat(70_000)}`;
   const part = fc.constantFrom('a', 'b', 'c', '*', '?', '[ab]', '[^a]', '[a-b]', '\\a', '\\*', '[b', '[]', '**');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(part, { maxLength: 8 }), fc.stringMatching(/^[abc*]{0,8}$/), (parts, text) => {
       const pattern = parts.join('');
       // A class without its closing bracket would contain the separator.

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { CollectionType } from '@dcache/base';
 import { Store } from '@dcache/store';
 import { boundaryIntegers } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Stream } from './stream-data.js';
 import { idOf, lastSequence, maxStreamId } from './stream-ids.js';
 
@@ -19,7 +19,7 @@ const word = fc.oneof(fc.constantFrom(1, 2 ** 31, 2 ** 32 - 2), fc.nat());
 /** Higher counters are stored as the highest of these. */
 const counter = integer.map((value) => Math.min(value, Number.MAX_SAFE_INTEGER - 1));
 
-test('all parts of a stream are decoded as they were encoded', () => {
+test('all parts of a stream are decoded as they were encoded', async () => {
   const parts = fc.record({
     about: fc.record({ lastId: id, highestDeletedId: id, added: counter, nextGroup: word }, plain),
     entry: fc.record({ id, fields: fc.array(bytes, { minLength: 1, maxLength: 4 }) }, plain),
@@ -28,7 +28,7 @@ test('all parts of a stream are decoded as they were encoded', () => {
     pending: fc.record({ id, consumer: bytes, deliveredMs: integer, deliveries: counter }, plain),
   });
   const store = new Store();
-  fc.assert(
+  await fc.assert(
     fc.property(parts, ({ about, entry, group, consumer, pending }) => {
       const written = new Stream(undefined);
       written.metadata = about;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { isIP } from 'node:net';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { formatAddress, formatEndpoint, parseAddress } from './address.js';
 
 test('addresses are formatted and parsed in their usual notation', () => {
@@ -27,9 +27,9 @@ test('invalid addresses are refused', () => {
   assert.equal(formatAddress(new Uint8Array(5)), '');
 });
 
-test('any sixteen bytes survive formatting and parsing', () => {
+test('any sixteen bytes survive formatting and parsing', async () => {
   const group = fc.oneof(fc.constant(0), fc.integer({ min: 0, max: 0xffff }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(group, { minLength: 8, maxLength: 8 }), (groups) => {
       const addr = Uint8Array.from(groups.flatMap((value) => [value >> 8, value & 0xff]));
       const text = formatAddress(addr);

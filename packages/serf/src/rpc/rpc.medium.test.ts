@@ -45,7 +45,7 @@ class Client {
     const [host, port] = rpc.address.split(':');
     this.socket = createConnection({ host: host!, port: Number(port) });
     closing.push(async () => void this.socket.destroy());
-    this.socket.on('data', (chunk) => {
+    this.socket.on('data', (chunk: Buffer) => {
       this.#bytes = Buffer.concat([this.#bytes, chunk]);
     });
   }

@@ -41,7 +41,7 @@ export class RpcSession {
     this.#socket = socket;
     this.#setup = setup;
     this.#isAuthenticated = setup.authKey === undefined;
-    socket.on('data', (chunk) => this.#onData(chunk));
+    socket.on('data', (chunk: Buffer) => this.#onData(chunk));
     socket.on('error', () => socket.destroy());
     socket.on('close', () => {
       for (const stream of this.#streams.values()) stream.stop();

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { SerfMessage, SwimMessage } from '../core/message.js';
 import { RequestReader } from '../rpc/request.js';
 import { decodeMessage, decodeTags, encodeMessage, encodeTags } from './codec.js';
@@ -77,14 +77,14 @@ const swimMessage: fc.Arbitrary<SwimMessage> = fc.oneof(
   }),
 );
 
-test('every message survives encoding and decoding', () => {
-  fc.assert(
+test('every message survives encoding and decoding', async () => {
+  await fc.assert(
     fc.property(swimMessage, (message) => {
       assert.deepEqual(decodeMessage(encodeMessage(message)), message);
     }),
     { numRuns: 2000 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(serfMessage, (body) => {
       const decoded = decodeMessage(encodeMessage({ type: 'user', body }));
       assert.ok(decoded.type === 'user');
@@ -98,8 +98,8 @@ test('every message survives encoding and decoding', () => {
   );
 });
 
-test('tags survive encoding and decoding', () => {
-  fc.assert(
+test('tags survive encoding and decoding', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(name, fc.string({ unit: 'grapheme' })), { maxLength: 10 }), (entries) => {
       const tags = new Map(entries);
       assert.deepEqual(decodeTags(encodeTags(tags)), tags);
@@ -153,8 +153,8 @@ function emptyState(): Parameters<typeof encodePushPull>[0]['serf'] & object {
 }
 
 for (const [decoder, decode] of Object.entries(decoders))
-  test(`${decoder} throws only WireErrors for any bytes`, () => {
-    fc.assert(
+  test(`${decoder} throws only WireErrors for any bytes`, async () => {
+    await fc.assert(
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 300 }), damaged), (bytes) => {
         try {
           decode(bytes);

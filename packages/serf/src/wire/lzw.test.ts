@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom, utf8 } from '@dcache/base';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { lzwDecode, lzwEncode } from './lzw.js';
 import { WireError } from './msgpack.js';
 
@@ -14,8 +14,8 @@ test('known texts give the same bytes as in Go', () => {
   assert.equal(hex(lzwEncode(utf8('TOBEORNOTTOBEORTOBEORNOT'))), '00a93c1152e48914274fa80824687061c183090302');
 });
 
-test('compressed data can be decompressed', () => {
-  fc.assert(
+test('compressed data can be decompressed', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 3000 }), (bytes) => {
       assert.deepEqual(lzwDecode(lzwEncode(bytes), bytes.length), bytes);
     }),
@@ -49,8 +49,8 @@ test('a stream without an end code is refused', () => {
     assert.throws(() => lzwDecode(whole.subarray(0, cut), 1000), /without an end code/);
 });
 
-test('any bytes are decompressed or refused with a WireError', () => {
-  fc.assert(
+test('any bytes are decompressed or refused with a WireError', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 500 }), (bytes) => {
       try {
         assert.ok(lzwDecode(bytes, 10_000).length <= 10_000);

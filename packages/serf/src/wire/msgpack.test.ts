@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seedCount } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { MsgpackReader, MsgpackWriter, TruncatedError, WireError } from './msgpack.js';
 
 function written(write: (out: MsgpackWriter) => void): string {
@@ -105,8 +105,8 @@ test('an incomplete value gives another error than an invalid one', () => {
     assert.throws(() => new MsgpackReader(whole.subarray(0, cut)).skip(), TruncatedError);
 });
 
-test('names that are not UTF-8 keep their bytes', () => {
-  fc.assert(
+test('names that are not UTF-8 keep their bytes', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
       const text = new MsgpackReader(new MsgpackWriter().raw(bytes).copy()).text();
       assert.deepEqual(new MsgpackReader(new MsgpackWriter().text(text).copy()).raw(), bytes);
@@ -115,8 +115,8 @@ test('names that are not UTF-8 keep their bytes', () => {
   );
 });
 
-test('text in any language survives encoding and decoding', () => {
-  fc.assert(
+test('text in any language survives encoding and decoding', async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: 'grapheme' }), (text) => {
       assert.equal(new MsgpackReader(new MsgpackWriter().text(text).copy()).text(), text);
     }),

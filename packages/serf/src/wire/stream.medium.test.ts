@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { PushPullState } from '../core/message.js';
 import { encodeMessage } from './codec.js';
 import { Keyring } from './keyring.js';
@@ -151,14 +151,14 @@ test('reading a push/pull byte by byte takes linear time', () => {
   assert.ok(message?.type === 'push-pull' && message.state.nodes.length === 2000);
 });
 
-test('any bytes are decoded or refused with a WireError, however they are split', () => {
+test('any bytes are decoded or refused with a WireError, however they are split', async () => {
   const bytes = fc.oneof(
     fc.uint8Array({ maxLength: 200 }),
     fc
       .tuple(fc.integer({ min: 0, max: 15 }), fc.uint8Array({ maxLength: 200 }))
       .map(([type, rest]) => Uint8Array.of(type, ...rest)),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, fc.integer({ min: 1, max: 50 }), (garbage, chunkBytes) => {
       try {
         read(garbage, chunkBytes);

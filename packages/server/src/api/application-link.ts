@@ -90,7 +90,7 @@ export class ApplicationLink {
     this.#send({ kind: 'start', store, storePort, ...memory, frequencies: metrics.frequencies.buffer }, [storePort]);
   }
 
-  #send(message: ToApplication, transferList: readonly MessagePort[] = []): void {
+  #send(message: ToApplication, transferList: MessagePort[] = []): void {
     this.#context.port.postMessage(message, transferList);
   }
 

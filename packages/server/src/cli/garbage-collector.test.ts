@@ -4,9 +4,8 @@ import { test } from 'node:test';
 import { collectorFlags } from './garbage-collector.js';
 
 test('a flag of the operator is not replaced, however it is spelled', () => {
-  const young = '--scavenger_max_new_space_capacity_mb=16';
-  assert.deepEqual(collectorFlags([young, '--heap_growing_percent=20']), ['--no-allocation-site-pretenuring']);
-  assert.deepEqual(collectorFlags([young, '--allocation-site-pretenuring', '--heap-growing-percent=0']), []);
+  assert.deepEqual(collectorFlags(['--heap_growing_percent=20']), ['--no-allocation-site-pretenuring']);
+  assert.deepEqual(collectorFlags(['--allocation-site-pretenuring', '--heap-growing-percent=0']), []);
 });
 
 test('this release of Node.js knows the flags', () => {

@@ -125,7 +125,7 @@ export function relayToMainThread(
   });
   socket.on('error', () => socket.destroy());
   socket.on('end', () => connection.end());
-  socket.on('data', (chunk) => {
+  socket.on('data', (chunk: Buffer) => {
     connection.send(chunk);
     if (connection.isFull) socket.pause();
   });

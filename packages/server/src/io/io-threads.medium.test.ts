@@ -338,14 +338,13 @@ test('a node that stops does not wait for an idle Redis client that leaves its s
   assert.equal(counts.mock.calls.at(-1)?.result, 0, 'the wait has ended at its time limit');
 });
 
-test('an older Node.js refuses I/O threads with a message that says what to do', {
-  skip: !noThreads && 'this one has them',
-}, () => {
-  const options = { resp: true, ioThreads: 2 };
-  assert.throws(
-    () => new Server(options),
-    ['darwin', 'win32'].includes(process.platform)
-      ? /ioThreads does not work on macOS and Windows.*start without/
-      : /ioThreads requires Node\.js 22\.12, 23\.1 or later.*start the server with Node\.js 24/,
-  );
+test('macOS and Windows refuse I/O threads with a message that says what to do', (t) => {
+  const platform = t.mock.property(process, 'platform', 'darwin');
+  for (const name of ['darwin', 'win32'] as const) {
+    platform.mock.mockImplementation(name);
+    assert.throws(
+      () => new Server({ resp: true, ioThreads: 2 }),
+      /ioThreads does not work on macOS and Windows.*start without/,
+    );
+  }
 });

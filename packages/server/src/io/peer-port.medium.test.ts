@@ -3,11 +3,10 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { freePort, TestCa, temporaryDirectory, until } from '@dcache/testing';
-import { noThreads } from '#test/thread-node.js';
+import { noThreads as skip } from '#test/thread-node.js';
 import { Server } from '../node/server.js';
 import type { ServerOptions } from '../settings/options.js';
 
-const skip = !noThreads && process.platform === 'linux' ? false : 'needs Linux and Node.js 22.12, 23.1 or later';
 const hasNoTls = spawnSync('openssl', ['version']).error !== undefined && 'openssl is not on the PATH';
 
 const folder = temporaryDirectory('dcache-peer-port-');

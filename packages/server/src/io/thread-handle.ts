@@ -88,7 +88,7 @@ export class ThreadHandle {
     this.#worker.on('message', (messages: readonly ToMain[]) => {
       for (const message of messages) options.guard.run('client', () => dispatchMessage(this.#handlers, message));
     });
-    this.#worker.on('error', (error) => {
+    this.#worker.on('error', (error: Error) => {
       failure = error;
     });
     this.#worker.on('exit', (code) => this.#onExit(failure ?? new Error(`the thread exited with code ${code}`)));

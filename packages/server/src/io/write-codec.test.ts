@@ -11,7 +11,7 @@ import {
   ReplyType,
 } from '@dcache/protocol/commands';
 import { boundaryIntegers, boundaryTexts, toCharacter } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decodeForwardRequest, encodeForwardRequest } from '../peers/forward-codec.js';
 import { decodeOutcomes, decodeWrites, encodeOutcomes, writeNumbered } from './write-codec.js';
 
@@ -33,10 +33,10 @@ function writesWith(key: Uint8Array, value: Uint8Array, ttlMs: number): readonly
   ];
 }
 
-test('the writes of an I/O thread are decoded as they were encoded, also those that refuse the default TTL', () => {
+test('the writes of an I/O thread are decoded as they were encoded, also those that refuse the default TTL', async () => {
   const timeout = fc.oneof(fc.nat(), fc.constant(Number.POSITIVE_INFINITY));
   const ttl = fc.oneof(fc.constant(noTtl), integer);
-  fc.assert(
+  await fc.assert(
     fc.property(integer, timeout, bytes, bytes, ttl, (requestId, timeoutMs, key, value, ttlMs) => {
       const writes = writesWith(key, value, ttlMs).map((command) => ({
         requestId,
@@ -63,7 +63,7 @@ test('the leader and the log get 0 for a write without a TTL', () => {
   assert.deepEqual(decodeLogEntry(encodeLogEntry({ stampMs: 1, commands })).commands, writesWith(key, key, 0));
 });
 
-test('the results for an I/O thread are decoded as they were encoded', () => {
+test('the results for an I/O thread are decoded as they were encoded', async () => {
   const outcome = fc.oneof(
     fc.record(
       { type: fc.constantFrom(...Object.values(ReplyType)), revision: integer, count: integer, value: bytes },
@@ -71,7 +71,7 @@ test('the results for an I/O thread are decoded as they were encoded', () => {
     ),
     text.map((message) => new DcacheError('busy', message)),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(integer, outcome), few), (all) =>
       assert.deepEqual([...decodeOutcomes(encodeOutcomes(all))], all),
     ),

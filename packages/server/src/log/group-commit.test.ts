@@ -13,7 +13,7 @@ import {
 } from '@dcache/protocol';
 import { NotAppendedError } from '@dcache/protocol/commands';
 import { HandClock, turn } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { GroupCommit } from './group-commit.js';
 import { LogTime } from './log-time.js';
 
@@ -113,7 +113,7 @@ test('an entry has a single stamp, which is never lower than the previous one', 
 
 test('a batch has at most 1 MiB, a larger command gets its own entry, and the order is kept', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(fc.nat(1_500_000), { minLength: 1, maxLength: 8 }), async (sizes) => {
+    fc.property(fc.array(fc.nat(1_500_000), { minLength: 1, maxLength: 8 }), async (sizes) => {
       const { log, commit } = make();
       const replies = await Promise.all(sizes.map((size, i) => commit.append(set(`k${i}`, size))));
       assert.deepEqual(

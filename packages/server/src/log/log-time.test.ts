@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HandClock } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { LogTime } from './log-time.js';
 
 test('the first stamp of a cluster is the wall clock', () => {
@@ -166,8 +166,8 @@ test('a round trip sets log time back only as far as it proves, and never below 
   assert.equal(time.stamp(), first + 5_050);
 });
 
-test('stamps never decrease, whatever the clocks do, and nowMs has no side effects', () => {
-  fc.assert(
+test('stamps never decrease, whatever the clocks do, and nowMs has no side effects', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.record({ mono: fc.nat(5000), wall: fc.integer({ min: -1e7, max: 1e7 }), seen: fc.nat(1e6) })),
       (steps) => {

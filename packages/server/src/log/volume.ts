@@ -72,7 +72,7 @@ export function createFreeSpaceReader(directory: string): ReadAvailable {
 }
 
 /**
- * Returns the size of a block. Linux counts blocks in units of `frsize`, which most versions of Node.js do not report.
+ * Returns the size of a block. Linux counts blocks in units of `frsize`, which the first releases of Node.js 26 do not report.
  * `bsize` is the same on local file systems, but 256 times larger on virtiofs.
  */
 export async function readBlockBytes(

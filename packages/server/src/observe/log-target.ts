@@ -16,7 +16,7 @@ export interface LogTarget {
  * write to a file can block, so it runs in another thread.
  */
 export function standardError(): LogTarget {
-  // Use `bigint`. Otherwise, if stderr is a pipe, Node.js 20 stops resolving package symlinks and loads modules twice.
+  // Use `bigint`. Otherwise, if stderr is a pipe, Node.js 26.0 stops resolving package symlinks and loads modules twice.
   const stats = fstatSync(stderrFd, { bigint: true });
   if (stats.isFIFO() || stats.isSocket()) {
     // Node.js switches stderr to non-blocking mode when this property is first read.

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BytesError } from '@dcache/base';
 import { CommandType, DcacheError, ReplyType } from '@dcache/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   decodeForwardRequest,
   decodeForwardResponse,
@@ -34,8 +34,8 @@ test('a batch of commands and its results survive encoding and decoding', () => 
   assert.equal(response.outcomes[1].code, 'busy');
 });
 
-test('invalid bytes cause a BytesError', () => {
-  fc.assert(
+test('invalid bytes cause a BytesError', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 50 }), fc.boolean(), (bytes, known) => {
       const frame = known ? new Uint8Array([1, 1, ...bytes]) : bytes;
       for (const decode of [decodeForwardRequest, decodeForwardResponse]) {

@@ -4,7 +4,7 @@ import { BytesError, SeededRandom, utf8 } from '@dcache/base';
 import { type Command, CommandType, commandBytes, DcacheError, type Reply, ReplyType } from '@dcache/protocol';
 import { NotAppendedError } from '@dcache/protocol/commands';
 import { HandClock, heapGrowth, turn } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { WriteOutcome } from '../log/write-bundle.js';
 import { promisifyWrite } from '../log/write-receiver.js';
 import {
@@ -199,7 +199,7 @@ test('an invalid frame causes a BytesError, and the waiting writes are not affec
   const write = fate(send(forwarder, 2, set('a')));
   await turn();
   const good = encodeForwardResponse({ batch: link.sent[0]!.request.batch, outcomes: [ok(5)] }).slice();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
       fc.pre(Buffer.compare(bytes, good) !== 0);
       try {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BytesError } from '@dcache/base';
 import { boundaryIntegers, boundaryTexts, toCharacter } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   decodeHello,
   decodeHelloResponse,
@@ -23,7 +23,7 @@ const [u8, u16] = [fc.nat(0xff), fc.nat(0xffff)];
 const tooLong = 'x'.repeat(1_024);
 const anyText = fc.oneof({ arbitrary: text, weight: 4 }, { arbitrary: fc.constant(tooLong), weight: 1 });
 
-test('a hello is decoded as it was encoded, or the encoder refuses it', () => {
+test('a hello is decoded as it was encoded, or the encoder refuses it', async () => {
   const hello = fc.record(
     {
       protocolMin: u8,
@@ -38,7 +38,7 @@ test('a hello is decoded as it was encoded, or the encoder refuses it', () => {
     },
     plain,
   );
-  fc.assert(
+  await fc.assert(
     fc.property(hello, (one) => {
       if (one.cluster === tooLong) return assert.throws(() => encodeHello(one), BytesError);
       assert.deepEqual(decodeHello(splitHandshake(encodeHello(one), peerPreface.length)!.body), one);
@@ -46,12 +46,12 @@ test('a hello is decoded as it was encoded, or the encoder refuses it', () => {
   );
 });
 
-test('an answer is decoded as it was encoded, or the encoder refuses it', () => {
+test('an answer is decoded as it was encoded, or the encoder refuses it', async () => {
   const status = fc.constantFrom(...Object.values(HelloStatus));
   const answers = fc.record({ status, protocol: u8, feature: u16, from: integer, message: anyText, nonce }, plain);
   const name = fc.oneof(text, fc.constant('x'.repeat(129)));
   const gossips = fc.option(fc.record({ port: fc.integer({ min: 1, max: 0xffff }), name }, plain), { nil: undefined });
-  fc.assert(
+  await fc.assert(
     fc.property(answers, nonce, gossips, time, (answer, proof, gossip, time) => {
       const fields = encodeResponseFields(answer);
       const encode = (): Uint8Array => encodeHelloResponse(fields, proof, gossip, time);

@@ -344,7 +344,7 @@ function readHandshake(socket: Socket, prefaceBytes = 0): Promise<Uint8Array> {
       handshakeTimeoutMs,
     );
     const onReadable = (): void => {
-      // Without a size, Node.js 26 returns only the first buffered chunk, and does not announce the others again.
+      // Without a size, Node.js returns only the first buffered chunk, and does not announce the others again.
       const chunk = socket.read(socket.readableLength || undefined) as Buffer | null;
       if (chunk === null) return;
       buffered = Buffer.concat([buffered, chunk]);

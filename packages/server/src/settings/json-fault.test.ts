@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { findJsonFault } from './json-fault.js';
 
 /** The error for a text, with `^` at its position in the text. */
@@ -40,7 +40,7 @@ test('each kind of mistake is reported with its position and cause', () => {
   assert.match(told('['.repeat(100_000)) ?? '', /nested more than 100 deep$/);
 });
 
-test('a text has a fault exactly if JSON.parse refuses it', () => {
+test('a text has a fault exactly if JSON.parse refuses it', async () => {
   const parses = (text: string): boolean => {
     try {
       JSON.parse(text);
@@ -49,7 +49,7 @@ test('a text has a fault exactly if JSON.parse refuses it', () => {
       return false;
     }
   };
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.json({ maxDepth: 4 }),
       fc.nat(),

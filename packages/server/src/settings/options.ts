@@ -252,17 +252,11 @@ function checkEventFlags(text: string): string {
   return text;
 }
 
-/** Checks that I/O threads can share a port. This requires `reusePort`, which was added in Node.js 22.12 and 23.1. */
+/** Checks that I/O threads can share a port. */
 function checkIoThreads(count: number): void {
   if (count > 0 && ['darwin', 'win32'].includes(process.platform))
     throw new TypeError(
       '--io-threads does not work on macOS and Windows, where threads cannot share a port; start without this flag',
-    );
-  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-  const hasReusePort = major > 23 || (major === 23 && minor >= 1) || (major === 22 && minor >= 12);
-  if (count > 0 && !hasReusePort)
-    throw new TypeError(
-      `--io-threads requires Node.js 22.12, 23.1 or later, but this is ${process.versions.node}; start the server with Node.js 24, or without this flag`,
     );
 }
 

@@ -141,8 +141,8 @@ export interface ServerOptions {
    */
   readonly httpIdleTimeoutMs?: number;
   /**
-   * Number of threads for client connections, up to 64. Requires Node.js 22.12, 23.1 or later, and an operating system
-   * that lets sockets share a port, such as Linux. Default 0: the main thread handles all connections.
+   * Number of threads for client connections, up to 64. Requires an operating system that lets sockets share a port,
+   * such as Linux. Default 0: the main thread handles all connections.
    */
   readonly ioThreads?: number;
   /**

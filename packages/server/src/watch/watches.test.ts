@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { fromUtf8, utf8 } from '@dcache/base';
 import type { Change } from '@dcache/state';
 import { seedCount } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ChangeRing, positionOf } from './change-ring.js';
 import { isBefore, type Position, wholeEntry } from './position.js';
 import { type Watch, Watches, type WatchFilter } from './watches.js';
@@ -64,7 +64,7 @@ function takeAll(watch: Watch): { readonly told: string[]; readonly compacted: n
   }
 }
 
-test('a watch reports the requested changes in order, each once, or that some are missing', () => {
+test('a watch reports the requested changes in order, each once, or that some are missing', async () => {
   const key = fc.constantFrom('a', 'ab', 'abc', 'b', 'ba', '', 'x'.repeat(9_000), `a${'y'.repeat(30_000)}`);
   const filter = fc.oneof(
     fc.constantFrom('', 'a', 'ab', 'b', 'x').map(prefix),
@@ -79,7 +79,7 @@ test('a watch reports the requested changes in order, each once, or that some ar
   );
   let compactions = 0;
   let told = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 60, maxLength: 120, size: 'max' }), (steps) => {
       const log = new Log();
       const open: { watch: Watch; filter: WatchFilter; from: Position; isReady: boolean }[] = [];

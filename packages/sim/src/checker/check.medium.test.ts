@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { HistoryRecorder, type Operation } from '../history.js';
 import type { CacheAction } from './cache-model.js';
 import { checkLinearizable } from './check.js';
@@ -215,9 +215,9 @@ function forget(operations: Operation<RegisterAction>[]): Operation<RegisterActi
   );
 }
 
-test('for small histories of a register, the result is the same as with a search of all orders', () => {
+test('for small histories of a register, the result is the same as with a search of all orders', async () => {
   let good = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(histories(registerActions).map(forget), (operations) => {
       const expected = bruteForce(registerModel, operations);
       good += Number(expected);
@@ -228,9 +228,9 @@ test('for small histories of a register, the result is the same as with a search
   assert.ok(good > 300 && good < 2_700, `both verdicts were met, ${good} of 3000 good`);
 });
 
-test('for small histories of a key, the result is the same as with a search of all orders', () => {
+test('for small histories of a key, the result is the same as with a search of all orders', async () => {
   let good = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(histories(keyValueActions), (operations) => {
       const expected = bruteForce(keyValueModel, operations);
       good += Number(expected);
@@ -241,12 +241,12 @@ test('for small histories of a key, the result is the same as with a search of a
   assert.ok(good > 300 && good < 2_700, `both verdicts were met, ${good} of 3000 good`);
 });
 
-test('the history up to the unexplained response is the shortest prefix that is not linearizable', () => {
+test('the history up to the unexplained response is the shortest prefix that is not linearizable', async () => {
   const until = (operations: readonly Operation<RegisterAction>[], position: number): Operation<RegisterAction>[] =>
     operations
       .filter(({ invokedAt }) => invokedAt <= position)
       .map((each) => (each.returnedAt! <= position ? each : { ...each, returnedAt: undefined }));
-  fc.assert(
+  await fc.assert(
     fc.property(histories(registerActions).map(forget), (operations) => {
       const failed = findUnexplained(registerModel, operations);
       if (failed === undefined) return;
@@ -257,8 +257,8 @@ test('the history up to the unexplained response is the shortest prefix that is 
   );
 });
 
-test('the operations in an explanation are impossible by themselves, from each of the listed states', () => {
-  fc.assert(
+test('the operations in an explanation are impossible by themselves, from each of the listed states', async () => {
+  await fc.assert(
     fc.property(histories(registerActions).map(forget), (operations) => {
       const verdict = checkLinearizable(registerModel, operations);
       if (verdict.isLinearizable) return;
@@ -292,7 +292,7 @@ test('a long history with an error is explained with few searches', () => {
   assert.ok(steps < 2 ** 24, `${steps} steps for ${count} operations`);
 });
 
-test('the second checker finds stale reads and unwritten values, and no errors in linearizable histories', () => {
+test('the second checker finds stale reads and unwritten values, and no errors in linearizable histories', async () => {
   const stale = (...operations: Operation<RegisterAction>[]) =>
     findStaleRead(operations, 'nil', registerEffect)?.message;
   const one = operation(0, write('1'), 1, 2);
@@ -309,7 +309,7 @@ test('the second checker finds stale reads and unwritten values, and no errors i
   assert.match(stale(...unanswered, operation(1, read('1'), 6, 7))!, /read 1/);
 
   let found = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(histories(registerActions).map(forget), (operations) => {
       if (findStaleRead(operations, 'nil', registerEffect) === undefined) return;
       found++;

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Reply, ReplyType } from '@dcache/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SessionReplies } from './session-replies.js';
 
 const ok = (revision: number): Reply => ({ type: ReplyType.ok, revision });
 
-test('replies are found by their number and keep their order, like in a Map', () => {
+test('replies are found by their number and keep their order, like in a Map', async () => {
   const reply = fc.oneof(
     { weight: 8, arbitrary: fc.nat().map(ok) },
     fc.constant({ type: ReplyType.notFound, revision: 0 }),
@@ -18,7 +18,7 @@ test('replies are found by their number and keep their order, like in a Map', ()
     maxLength: 300,
     size: 'max',
   });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (all) => {
       const replies = new SessionReplies();
       const expected = new Map<number, Reply>();

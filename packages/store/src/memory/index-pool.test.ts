@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Epochs } from './epochs.js';
 import { IndexPool } from './index-pool.js';
 
@@ -13,7 +13,7 @@ function slabPool(): IndexPool {
   return pool;
 }
 
-test('blocks start as zeros and never overlap', () => {
+test('blocks start as zeros and never overlap', async () => {
   const step = fc.tuple(fc.integer({ min: 1, max: 9_000 }), fc.nat(20));
   const property = fc.property(fc.array(step, { minLength: 100 }), (steps) => {
     const pool = slabPool();
@@ -28,7 +28,7 @@ test('blocks start as zeros and never overlap', () => {
       held.set(slot, block.fill(slot + 1));
     }
   });
-  fc.assert(property, { numRuns: 10 });
+  await fc.assert(property, { numRuns: 10 });
 });
 
 test('adjacent free blocks are merged', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Ghosts } from '../eviction/ghosts.js';
 import { ExpiryTimes } from '../expiry/expiry-times.js';
 import { Store } from '../store.js';
@@ -47,7 +47,7 @@ class Model {
   }
 }
 
-test('overlapping views keep their rows, times and ghosts, in whichever order they close', () => {
+test('overlapping views keep their rows, times and ghosts, in whichever order they close', async () => {
   const step = fc.tuple(fc.constantFrom(...ids), fc.constantFrom(5, 9, 2 ** 40, never), fc.nat(400), fc.nat(9));
   const property = fc.property(fc.array(step, { minLength: 150, maxLength: 150 }), (steps) => {
     const model = new Model();
@@ -60,7 +60,7 @@ test('overlapping views keep their rows, times and ghosts, in whichever order th
     }
     for (const close of views) close?.();
   });
-  fc.assert(property, { numRuns: 10, endOnFailure: true });
+  await fc.assert(property, { numRuns: 10, endOnFailure: true });
 });
 
 test('a view keeps a chunk of ghosts that is dropped without being copied', () => {

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { equalAt, markDead, RecordView, recordBytes, writeRecord } from './record.js';
 
-test('a record can be written, read, and marked as dead without other changes', () => {
+test('a record can be written, read, and marked as dead without other changes', async () => {
   const flags = fc.oneof(fc.constant(0), fc.nat({ max: 2 ** 32 - 1 }));
   const bytes = fc.oneof(fc.uint8Array({ maxLength: 70 }), fc.uint8Array({ minLength: 4000, maxLength: 70_000 }));
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, bytes, flags, fc.nat({ max: 9 }), (key, value, flag, at) => {
       const length = recordBytes(key.length, value.length, flag);
       const segment = new Uint8Array(at + length + 5).fill(0xee);

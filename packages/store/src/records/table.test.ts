@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { IndexPool } from '../memory/index-pool.js';
 import { Table } from './table.js';
 
@@ -28,8 +28,8 @@ const hash = fc.oneof(
   fc.nat({ max: 20 }).map((low) => 2 ** 32 - 1 - low),
 );
 
-test('a table contains exactly the pairs that were added, for any hashes', () => {
-  fc.assert(
+test('a table contains exactly the pairs that were added, for any hashes', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(hash, fc.boolean()), { maxLength: 200 }), (steps) => {
       const table = new Table(new IndexPool());
       const model = new Map<number, number>();

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { LruPolicy } from '../../eviction/lru.js';
 import { createCopier } from '../../value/copy.js';
 import { encodeValue } from '../../value/encode.js';
@@ -9,9 +9,9 @@ import { merge } from '../store/merge.js';
 import { LocalStore } from '../store/store.js';
 import { HashedTombstones, keyHash, tagHash } from './hashed-tombstones.js';
 
-test('a table refuses versions that are older than the known ones, and those that may be older than a dropped one', () => {
+test('a table refuses versions that are older than the known ones, and those that may be older than a dropped one', async () => {
   const burial = fc.record({ hash: fc.nat(40), stamp: fc.integer({ min: 1, max: 100 }), rank: fc.nat(3) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(burial, { maxLength: 100 }), burial, (tombstones, asked) => {
       const hashedTombstones = new HashedTombstones(8);
       for (const { hash, stamp, rank } of tombstones) hashedTombstones.add(hash, stamp, rank);
@@ -40,7 +40,7 @@ test('a tag and a key with the same name have different hashed tombstones', () =
   assert.notEqual(keyHash('space', 'name'), tagHash('space', 'name'));
 });
 
-test('after an eviction, expiry or deletion, an older version that arrives late is not shown', () => {
+test('after an eviction, expiry or deletion, an older version that arrives late is not shown', async () => {
   const copier = createCopier('freeze');
   const step = fc.record({
     key: fc.integer({ min: 0, max: 30 }).map((i) => `k${i}`),
@@ -49,7 +49,7 @@ test('after an eviction, expiry or deletion, an older version that arrives late 
     lifeMs: fc.constantFrom(0, 0, 3),
   });
   const steps = fc.uniqueArray(step, { maxLength: 120, selector: ({ stamp }) => stamp });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (list) => {
       let nowMs = 0;
       const store = new LocalStore({

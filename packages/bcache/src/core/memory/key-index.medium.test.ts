@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seedCount, toCharacter } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { KeyIndex } from './key-index.js';
 import { Slots } from './slots.js';
 
@@ -36,14 +36,14 @@ class Pair {
   }
 }
 
-test('an index finds the same as a Map after any additions and removals', () => {
+test('an index finds the same as a Map after any additions and removals', async () => {
   const key = fc.oneof(
     fc.nat(60).map(String),
     fc.string({ maxLength: 5 }),
     fc.string({ unit: fc.nat().map(toCharacter), maxLength: 4 }),
   );
   const step = fc.record({ key, isAdded: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer(), fc.array(step, { maxLength: 300 }), (seed, steps) => {
       const pair = new Pair(seed);
       for (const { key, isAdded } of steps) {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BytesError } from '@dcache/base';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { stampOf } from './cluster-time.js';
 import {
   addToPart,
@@ -44,8 +44,8 @@ const histories = fc
 
 const plain = ({ floor, parts }: Counter): unknown => [floor, [...parts].sort(([a], [b]) => (a < b ? -1 : 1))];
 
-test('merged counters are equal, in any order and after repeated merges', () => {
-  fc.assert(
+test('merged counters are equal, in any order and after repeated merges', async () => {
+  await fc.assert(
     fc.property(histories, fc.nat(), fc.nat(), fc.nat(), (seen, i, j, k) => {
       const [a, b, c] = [seen[i % seen.length]!, seen[j % seen.length]!, seen[k % seen.length]!];
       assert.deepEqual(plain(mergeCounters(a, b)), plain(mergeCounters(b, a)));
@@ -56,8 +56,8 @@ test('merged counters are equal, in any order and after repeated merges', () => 
   );
 });
 
-test('an encoded counter can be decoded, and other data is a BytesError', () => {
-  fc.assert(
+test('an encoded counter can be decoded, and other data is a BytesError', async () => {
+  await fc.assert(
     fc.property(histories, (seen) => {
       const counter = seen.at(-1)!;
       assert.deepEqual(plain(decodeCounterTags(encodeCounterTags(counter, ['t']))), plain(counter));

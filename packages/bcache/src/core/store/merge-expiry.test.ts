@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seedCount } from '@dcache/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { LruPolicy } from '../../eviction/lru.js';
 import { createCopier } from '../../value/copy.js';
 import { encodeValue } from '../../value/encode.js';
@@ -64,8 +64,8 @@ function shown(list: readonly Change[], late: number): unknown {
   return store.entries.get(store.space(''), 'k');
 }
 
-test('the final value of a key depends neither on the order of the writes nor on what expired before they arrived', () => {
-  fc.assert(
+test('the final value of a key depends neither on the order of the writes nor on what expired before they arrived', async () => {
+  await fc.assert(
     fc.property(arrivals, ([list, order, late, otherLate]) => {
       assert.deepEqual(shown(order, late), shown(list, otherLate));
     }),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { LruPolicy } from '../../eviction/lru.js';
 import { createCopier } from '../../value/copy.js';
 import { encodeValue } from '../../value/encode.js';
@@ -65,8 +65,8 @@ function merge(store: LocalStore, list: readonly Change[]): LocalStore {
   return store;
 }
 
-test('merging is commutative: in any order of changes, the content of a store is the same', () => {
-  fc.assert(
+test('merging is commutative: in any order of changes, the content of a store is the same', async () => {
+  await fc.assert(
     fc.property(
       changes.chain((list) => fc.tuple(fc.constant(list), fc.shuffledSubarray(list, { minLength: list.length }))),
       ([list, shuffled]) => {
@@ -77,8 +77,8 @@ test('merging is commutative: in any order of changes, the content of a store is
   );
 });
 
-test('merging is idempotent: a repeated change has no effect', () => {
-  fc.assert(
+test('merging is idempotent: a repeated change has no effect', async () => {
+  await fc.assert(
     fc.property(changes, fc.array(fc.nat(24)), (list, again) => {
       const once = shown(merge(newStore(), list));
       const repeated = [...list, ...again.flatMap((at) => list[at] ?? []), ...list];
@@ -88,8 +88,8 @@ test('merging is idempotent: a repeated change has no effect', () => {
   );
 });
 
-test('merging is associative: merging the state of another store has the same effect as merging its changes', () => {
-  fc.assert(
+test('merging is associative: merging the state of another store has the same effect as merging its changes', async () => {
+  await fc.assert(
     fc.property(changes, fc.nat(25), fc.nat(25), (list, i, j) => {
       const [from, to] = [Math.min(i, j), Math.max(i, j)];
       const parts = [list.slice(0, from), list.slice(from, to), list.slice(to)] as const;

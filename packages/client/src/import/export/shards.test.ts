@@ -13,7 +13,7 @@ test('after a pipeline without a reply, the next connection ends the old one bef
     const id = ++connections;
     // A request is an array of strings, like some replies.
     const reader = new ReplyReader();
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       reader.push(chunk);
       for (let words = reader.next(); words !== undefined; words = reader.next()) {
         const line = (words as Uint8Array[]).map((word) => Buffer.from(word)).join(' ');
