@@ -19,7 +19,8 @@ const program = `
 
 function semiSpaceMib(nodeOptions: string): number {
   const env = { ...process.env, NODE_OPTIONS: nodeOptions };
-  const { stdout, stderr } = spawnSync(process.execPath, ['--input-type=module'], {
+  // While V8 marks for a full collection, it adds pages to the young generation, and frees them afterwards.
+  const { stdout, stderr } = spawnSync(process.execPath, ['--no-incremental-marking', '--input-type=module'], {
     input: program,
     env,
     encoding: 'utf8',

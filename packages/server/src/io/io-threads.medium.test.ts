@@ -339,9 +339,10 @@ test('a node that stops does not wait for an idle Redis client that leaves its s
 });
 
 test('macOS and Windows refuse I/O threads with a message that says what to do', (t) => {
-  const platform = t.mock.property(process, 'platform', 'darwin');
-  for (const name of ['darwin', 'win32'] as const) {
-    platform.mock.mockImplementation(name);
+  const { platform } = process;
+  t.after(() => Object.defineProperty(process, 'platform', { value: platform }));
+  for (const value of ['darwin', 'win32']) {
+    Object.defineProperty(process, 'platform', { value });
     assert.throws(
       () => new Server({ resp: true, ioThreads: 2 }),
       /ioThreads does not work on macOS and Windows.*start without/,

@@ -43,7 +43,7 @@ async function start() {
     resources: new ClientResources(),
     idleMs: 60_000,
     serve: (exchange) => new Promise((resolve) => exchanges.push({ exchange, done: resolve })),
-    handOver: (socket) => handedOver.push((socket.read() as Buffer | null) ?? Buffer.alloc(0)),
+    handOver: (socket) => handedOver.push((socket.read(socket.readableLength) as Buffer | null) ?? Buffer.alloc(0)),
     rejectTruncated: (socket) => {
       cutOff.push(socket);
       socket.destroy();
