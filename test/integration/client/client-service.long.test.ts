@@ -219,8 +219,13 @@ test('Keyv clears only its own namespace, and nothing if that is not known', asy
   }
   const store = new ClientStore(client);
   await assert.rejects(store.clear(), /give Keyv a namespace/);
-  const [users] = ['users', 'orders'].map((namespace) => new Keyv({ store, namespace, throwOnErrors: true }));
+  const [users] = ['users', 'orders'].map((namespace) => new Keyv5({ store, namespace, throwOnErrors: true }));
   await assert.rejects(users!.clear(), /its own ClientStore/);
+  const shared = new ClientStore(client);
+  const sharing = ['users', 'carts'].map((namespace) => new Keyv({ store: shared, namespace, throwOnErrors: true }));
+  for (const keyv of sharing) await keyv.set('a', 1);
+  await sharing[0]!.clear();
+  assert.deepEqual(await Promise.all(sharing.map((keyv) => keyv.get('a'))), [undefined, 1]);
   assert.ok((await client.getMany(others)).every(Boolean));
 });
 

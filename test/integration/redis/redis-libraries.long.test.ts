@@ -66,7 +66,7 @@ describe('on a cluster of three,', () => {
     const [one, other] = nodeRedis
       .slice(0, 2)
       .map((client) => new KeyvRedis<string>(client as never, { namespace: 'k' }));
-    await one!.set('a', '1', 100_000);
+    await one!.set('a', '1', Date.now() + 100_000);
     await one!.set('b', '2');
     assert.equal(await other!.get('a'), '1');
     assert.deepEqual(await other!.getMany(['a', 'none', 'b']), ['1', undefined, '2']);

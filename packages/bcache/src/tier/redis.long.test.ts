@@ -96,7 +96,7 @@ test('after a Redis server was killed and restarted under load, it has all write
     const cache = await createCache<string>({ store: new Keyv({ store: makeStore(), namespace: 'other' }) });
     cache.set('k', 'value', '1h');
     await cache.flush();
-    assert.ok(Number(await redis.ask('PTTL', 'other::other:bcache::k')) > 0, await redis.ask('KEYS', 'other*'));
+    assert.ok(Number(await redis.ask('PTTL', 'other::bcache::k')) > 0, await redis.ask('KEYS', 'other*'));
     await cache.close();
   } finally {
     for (const client of clients) await client.disconnect(true).catch(() => {});
