@@ -43,6 +43,18 @@ test('the inflight window behaves like a plain list of appends', async () => {
   );
 });
 
+test('the window keeps its order if it grows after it has wrapped around', () => {
+  const window = new Inflights(100, 10_000);
+  for (let index = 1; index <= 5; index++) window.add(index, index);
+  window.freeTo(3);
+  for (let index = 6; index <= 20; index++) window.add(index, index);
+  for (let index = 4; index <= 20; index++) {
+    const { bytes } = window;
+    window.freeTo(index);
+    assert.deepEqual([window.count, window.bytes], [20 - index, bytes - index]);
+  }
+});
+
 test('an append beyond a full window throws an error', () => {
   const window = new Inflights(1, 100);
   window.add(1, 1);
