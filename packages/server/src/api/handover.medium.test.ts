@@ -7,8 +7,9 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { after, before, describe, test } from 'node:test';
+import { connect as connectTls } from 'node:tls';
 import { SeededRandom, silentLogger } from '@dcache/base';
-import { noThreads, seedCount, TestCa, temporaryDirectory, until } from '@dcache/testing';
+import { noThreads, seedCount, TestCa, temporaryDirectory, turn, until } from '@dcache/testing';
 import { connectCutting, httpPipeline, type Pipeline, respPipeline } from '#test/pipelines.js';
 import { command, portOf, started } from '#test/thread-node.js';
 import type { Server } from '../node/server.js';
@@ -73,6 +74,22 @@ for (const owner of ['the main thread', 'I/O threads', 'the port of an embedded 
         await until('the server closes the connection', () => socket.destroyed);
         return received;
       }
+
+      if (hasTls)
+        test('an upload that follows a large response is not dropped while `node:http` has paused its parser', async () => {
+          const pipeline = httpPipeline(new SeededRandom(2_111_090_771), 'HTTP-2111090771');
+          for (let round = 0; round < 20; round++) {
+            const socket = connectTls({ port, host: '127.0.0.1', servername: 'localhost', ca });
+            let received = '';
+            socket.on('data', (part: Buffer) => (received += part.toString('latin1'))).on('error', () => {});
+            for (const request of [...pipeline.requests, protocols.HTTP.last]) {
+              socket.write(request);
+              await turn();
+            }
+            await until('the server closes the connection', () => socket.destroyed);
+            protocols.HTTP.check(received, pipeline);
+          }
+        });
 
       for (const [name, { generate, last, check }] of Object.entries(protocols))
         test(`pipelined ${name} requests store the bytes that were sent, wherever the stream is cut`, async () => {
