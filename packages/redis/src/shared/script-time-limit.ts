@@ -52,7 +52,7 @@ export function startTimeLimit(
       announceBusy?.();
     }
     firstCpuMs ??= cpuMs();
-    // Cap at elapsed time, because the fallback, process-wide CPU time, can advance faster than the clock.
+    // Cap at elapsed time, because some systems count CPU time in coarse steps.
     const usedMs = Math.min(cpuMs() - firstCpuMs, nowMs - startedAtMs);
     if (usedKeyCount() > keyCount) {
       keyCount = usedKeyCount();

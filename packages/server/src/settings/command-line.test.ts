@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { normalizeArguments, parseCommandLine } from './command-line.js';
+import { newProgram, normalizeArguments, parseArguments, parseCommandLine } from './command-line.js';
 import { resolveSettings, toOptions } from './effective.js';
 import { resolveOptions } from './options.js';
 import { settings } from './settings.js';
@@ -135,4 +135,10 @@ test('help and version are printed, and are not errors', () => {
       assert.ok(text.includes(name), `${name} is in the help`);
   }
   assert.match(printed(() => parse('--version')).text, /1\.2\.3/);
+});
+
+test('a command without arguments does not print the rest of an unquoted password', () => {
+  const program = newProgram('dcache dev', '').option('--password <text>');
+  const { text } = printed(() => parseArguments(program, ['--password', 'correct', 'horse', 'battery']));
+  assert.equal(text, 'dcache: too many arguments. Expected 0 arguments but got 2.\n');
 });

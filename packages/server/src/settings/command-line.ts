@@ -138,7 +138,9 @@ export function newProgram(name: string, afterHelp: string): Command {
     .addHelpText('after', afterHelp)
     .configureOutput({
       outputError: (text, write) => {
-        const message = withoutSecrets(withFlagAdvice(text, program)).trim();
+        // Excess arguments can be the rest of an unquoted password.
+        const withoutExcess = text.replace(/^(error: too many arguments.*? but got \d+): .*/s, '$1.');
+        const message = withoutSecrets(withFlagAdvice(withoutExcess, program)).trim();
         write(`${message.replace(/^error: /, 'dcache: ').replaceAll('\n', ' ')}\n`);
       },
     })

@@ -50,6 +50,9 @@ export interface ResolvedOptions extends Omit<FilledOptions, 'addr' | 'join'> {
  * Returns all options with their defaults. Throws a `TypeError` that names the option, its value and what is allowed.
  */
 export function resolveOptions(options: ServerOptions): ResolvedOptions {
+  // npm only warns about `engines`, and the node would fail much later, in its first long script.
+  if (!process.threadCpuUsage)
+    throw new TypeError(`dcache requires Node.js 26, but this is ${process.version}; upgrade it`);
   if (!options.grpc && !options.http && !servesRedis(options))
     throw new TypeError(`at least one protocol must be enabled; use --grpc, ${settingName('http')} or --resp`);
   const filledOptions = withDefaults(options);
