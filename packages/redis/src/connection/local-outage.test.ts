@@ -201,6 +201,16 @@ test('a client that connects long after the outage began has no other node, and 
   assert.deepEqual([old.seen(), recent.seen()], ['-CLUSTERDOWN closed', '-CLUSTERDOWN']);
 });
 
+test('a failed client that stays does not end the waits of other clients', async () => {
+  const { serving, state, pass, connect } = servingNode();
+  state.canServe = false;
+  await pass(60);
+  const recent = connect();
+  await recent.fail();
+  await pass(1);
+  assert.deepEqual([recent.seen(), serving.endsWaits(false)], ['-CLUSTERDOWN', false]);
+});
+
 test('a connection stays if the node has recovered since the last check', async () => {
   const { state, pass, connect } = servingNode();
   const client = connect();

@@ -202,3 +202,16 @@ test('behind a hung disk, a Redis read also waits for the write before it in its
   await router.reader.catchUp({ session: 1, sequence: 1, lowestUnanswered: 1 });
   assert.equal(log.barriers, 1);
 });
+
+test('on a node that has fallen behind, a Redis read is retried unless a client is leaving', async () => {
+  for (const isClientLeaving of [false, true]) {
+    const { log, clock, router, serving, passInLocalOutage } = make({}, { whyStuck: () => 'it is behind' });
+    await passInLocalOutage(40);
+    if (isClientLeaving) serving.noteLeavingClient();
+    log.barrierFailures.push(new NotAppendedError('the barrier has timed out'));
+    const outcome = router.reader.readStore({}, () => 'read').catch((error: DcacheError) => error.code);
+    await turn(5);
+    clock.pass(1_000);
+    assert.deepEqual([await outcome, log.barriers], isClientLeaving ? ['not-ready', 1] : ['read', 2]);
+  }
+});
