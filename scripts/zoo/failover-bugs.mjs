@@ -129,7 +129,7 @@ export const failoverBugs = [
     episode: 'failed node',
     case: { size: '3', kind: 'server', fault: 'partition', role: 'follower' },
     file: 'server/dist/group/request-wait.js',
-    edits: [['!hasLeader && serving.endsWaits(deadline.failsFast)', 'false']],
+    edits: [['!hasLeader && hasEnded', 'false']],
   },
   {
     name: 'closes-in-a-shared-outage',

@@ -48,7 +48,7 @@ export class ServingMonitor implements ServingFacts {
   #wasServing = false;
   #lastServedAtMs = Number.NEGATIVE_INFINITY;
   #isOutageLocal = false;
-  #hasLeavingClient = false;
+  #endCount = 0;
 
   constructor(sources: ServingSources) {
     this.#sources = sources;
@@ -102,16 +102,16 @@ export class ServingMonitor implements ServingFacts {
   }
 
   /**
-   * Whether requests should fail instead of waiting. Without `failsFast`, they do so only for the sake of a leaving
-   * client, because immediate errors keep all other clients from timing out and moving to another node.
+   * Fails the requests that are now waiting for a leader, because a connection can only close after its replies. Later
+   * requests wait again, because immediate errors would keep clients from timing out and moving to another node.
    */
-  endsWaits(failsFast: boolean): boolean {
-    return (failsFast || this.#hasLeavingClient) && this.isServedElsewhere(failsFast);
+  endWaits(): void {
+    this.#endCount++;
   }
 
-  /** Call at each tick while a connection waits for its last replies before it is closed. */
-  noteLeavingClient(): void {
-    this.#hasLeavingClient = true;
+  /** The number of calls to `endWaits` in the current outage. */
+  get endCount(): number {
+    return this.#endCount;
   }
 
   /**
@@ -188,10 +188,10 @@ export class ServingMonitor implements ServingFacts {
     this.#lastServedAtMs = this.#sources.clock.monotonicMs();
     this.#ticks = { unserved: 0, leaderless: 0, down: 0 };
     this.#isOutageLocal = false;
+    this.#endCount = 0;
   }
 
   #tick(): void {
-    this.#hasLeavingClient = false;
     this.#observe();
     if (!this.#wasServing) {
       const ticks = this.#ticks;

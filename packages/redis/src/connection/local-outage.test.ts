@@ -154,17 +154,17 @@ test('a transaction that began behind a pending write finishes before the close'
   assert.equal(client.seen(), '-CLUSTERDOWN :1 +OK +QUEUED *1 :2 closed');
 });
 
-test('requests fail without waiting only while a leaving client still expects a reply', async () => {
+test('waits end only while a leaving client still expects a reply', async () => {
   const { node, serving, state, pass, connect } = servingNode();
   const [leaving, waiting] = [connect(), connect()];
   state.canServe = false;
   await pass(outageSeconds);
-  assert.equal(serving.endsWaits(false), false);
+  assert.equal(serving.endCount, 0);
   await leaving.fail();
   assert.equal(leaving.seen(), '-CLUSTERDOWN closed');
   await waiting.send('INCR n');
   await pass(1);
-  assert.equal(serving.endsWaits(false), false);
+  assert.equal(serving.endCount, 0);
   await node.commitAll();
   state.canServe = true;
   await pass(1);
@@ -173,10 +173,14 @@ test('requests fail without waiting only while a leaving client still expects a 
   await waiting.fail();
   await waiting.send('INCR n');
   await pass(outageSeconds);
-  assert.equal(serving.endsWaits(false), true);
+  const { endCount } = serving;
+  assert.ok(endCount > 0);
   await node.commitAll();
   await pass(1);
-  assert.deepEqual([waiting.seen(), serving.endsWaits(false)], [':1 -CLUSTERDOWN :2 closed', false]);
+  assert.deepEqual([waiting.seen(), serving.endCount], [':1 -CLUSTERDOWN :2 closed', endCount]);
+  state.canServe = true;
+  await pass(1);
+  assert.equal(serving.endCount, 0);
 });
 
 test('no connection closes if the outage is shared, or the node is embedded', async () => {
@@ -208,7 +212,7 @@ test('a failed client that stays does not end the waits of other clients', async
   const recent = connect();
   await recent.fail();
   await pass(1);
-  assert.deepEqual([recent.seen(), serving.endsWaits(false)], ['-CLUSTERDOWN', false]);
+  assert.deepEqual([recent.seen(), serving.endCount], ['-CLUSTERDOWN', 0]);
 });
 
 test('a connection stays if the node has recovered since the last check', async () => {

@@ -67,7 +67,7 @@ export function applyServingState(server: RespServer): void {
   if (serving.rules.endsSubscriptions) dismissWaitingClients(server);
   if (serving.isServedElsewhere(/* failsFast */ false))
     for (const client of [...clients.values()].filter(isServedElsewhere)) {
-      serving.noteLeavingClient();
+      serving.endWaits();
       client.wake();
     }
   for (const retry of waitingForService) retry();

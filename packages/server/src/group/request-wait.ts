@@ -19,7 +19,7 @@ export interface Deadline {
   readonly untilMs: number;
   /** The client's own deadline, or infinity if it has set none. */
   readonly clientDeadlineMs: number;
-  /** See `ServingMonitor.endsWaits`. */
+  /** See `ServingMonitor.isServedElsewhere`. */
   readonly failsFast: boolean;
 }
 
@@ -62,10 +62,12 @@ export class RequestWait {
    */
   async beforeRetry(deadline: Deadline): Promise<void> {
     const { serving, clock } = this.#options;
+    const { endCount } = serving;
     for (;;) {
       const nowMs = clock.monotonicMs();
       const { hasLeader } = serving;
-      if (!hasLeader && serving.endsWaits(deadline.failsFast))
+      const hasEnded = deadline.failsFast ? serving.isServedElsewhere(deadline.failsFast) : serving.endCount > endCount;
+      if (!hasLeader && hasEnded)
         throw new DcacheError(
           'no-leader',
           'this node is cut off from the leader; nothing was done, so try another node',

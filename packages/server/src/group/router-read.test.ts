@@ -180,7 +180,7 @@ test('once its clients are being sent away, a node waits for no barrier until it
   assert.equal(log.barriers, 2);
 });
 
-test('behind a hung disk, a Redis read waits for its barrier unless a client is leaving', async () => {
+test('behind a hung disk, a Redis read waits for its barrier until a client has been sent away', async () => {
   const { log, router, serving, passInLocalOutage } = make(
     { hasHungDisk: () => true },
     { whyStuck: () => 'its disk hangs' },
@@ -191,7 +191,8 @@ test('behind a hung disk, a Redis read waits for its barrier unless a client is 
   assert.equal(log.barriers, 2);
   // The fast paths of all protocols give the read to `readStore`.
   await assert.rejects(async () => router.reader.views(), NotAppendedError);
-  serving.noteLeavingClient();
+  serving.endWaits();
+  await passInLocalOutage(10);
   await assert.rejects(read(), { code: 'not-ready' });
   assert.equal(log.barriers, 2);
 });
@@ -203,15 +204,15 @@ test('behind a hung disk, a Redis read also waits for the write before it in its
   assert.equal(log.barriers, 1);
 });
 
-test('on a node that has fallen behind, a Redis read is retried unless a client is leaving', async () => {
-  for (const isClientLeaving of [false, true]) {
+test('on a node that has fallen behind, only a read that can move to another node is not retried', async () => {
+  for (const failsFast of [false, true]) {
     const { log, clock, router, serving, passInLocalOutage } = make({}, { whyStuck: () => 'it is behind' });
     await passInLocalOutage(40);
-    if (isClientLeaving) serving.noteLeavingClient();
+    serving.endWaits();
     log.barrierFailures.push(new NotAppendedError('the barrier has timed out'));
-    const outcome = router.reader.readStore({}, () => 'read').catch((error: DcacheError) => error.code);
+    const outcome = router.reader.readStore({}, () => 'read', failsFast).catch((error: DcacheError) => error.code);
     await turn(5);
     clock.pass(1_000);
-    assert.deepEqual([await outcome, log.barriers], isClientLeaving ? ['not-ready', 1] : ['read', 2]);
+    assert.deepEqual([await outcome, log.barriers], failsFast ? ['not-ready', 1] : ['read', 2]);
   }
 });

@@ -70,13 +70,13 @@ test('in a local outage, requests that can be retried elsewhere fail first, and 
   await passInLocalOutage(1);
   assert.match((fast.error as DcacheError).message, /cut off from the leader; nothing was done/);
   await assert.rejects(router.write(set('a', '3'), { caller }), { code: 'no-leader' });
-  const stop = serving.listen(() => serving.noteLeavingClient());
-  await passInLocalOutage(3);
+  await passInLocalOutage(10);
   assert.equal(patient.settled, false);
+  const stop = serving.listen(() => serving.endWaits());
   await passInLocalOutage(1);
   assert.equal((patient.error as DcacheError).code, 'no-leader');
   stop();
-  await passInLocalOutage(1);
+  // A worker that got immediate errors would fail all its jobs.
   const later = watch(router.write(set('a', '4')));
   await passInLocalOutage(40);
   assert.equal(later.settled, false);
