@@ -197,6 +197,20 @@ test('behind a hung disk, a Redis read waits for its barrier until a client has 
   assert.equal(log.barriers, 2);
 });
 
+test('behind a hung disk, a Redis read waits for its barrier again once no other node serves', async () => {
+  let isOutageLocal = true;
+  const { log, router, serving, passInLocalOutage } = make(
+    { hasHungDisk: () => true },
+    { whyStuck: () => 'its disk hangs', pollLocalOutage: () => isOutageLocal },
+  );
+  await passInLocalOutage(40);
+  serving.endWaits();
+  isOutageLocal = false;
+  await passInLocalOutage(1);
+  await router.reader.beginBarrier();
+  assert.equal(log.barriers, 1);
+});
+
 test('behind a hung disk, a Redis read also waits for the write before it in its pipeline', async () => {
   const { log, router, passInLocalOutage } = make({ hasHungDisk: () => true }, { whyStuck: () => 'its disk hangs' });
   await passInLocalOutage(1);

@@ -82,6 +82,35 @@ test('in a local outage, requests that can be retried elsewhere fail first, and 
   assert.equal(later.settled, false);
 });
 
+test('each client that is sent away ends the waits that began since the previous one', async () => {
+  const { log, router, serving, passInLocalOutage } = make({ requestTimeoutMs: 60_000 });
+  log.lead(0);
+  await passInLocalOutage(40);
+  serving.listen(() => serving.endWaits());
+  for (const value of ['1', '2']) {
+    const write = watch(router.write(set('a', value)));
+    await turns();
+    assert.equal(write.settled, false);
+    await passInLocalOutage(1);
+    assert.equal((write.error as DcacheError | undefined)?.code, 'no-leader');
+  }
+});
+
+test('a node that has fallen behind, but knows a leader, retries a write that could move to another node', async () => {
+  const { log, leaders, router, passInLocalOutage } = make({}, { whyStuck: () => 'it is behind' });
+  log.lead(2);
+  await passInLocalOutage(40);
+  const write = watch(
+    router.write(set('a', '1'), { caller: { failsFast: true, leftAtMs: undefined, checkedAtMs: 0 } }),
+  );
+  await turns();
+  const leader = new FakeLeader();
+  leaders.set(2, leader);
+  await passInLocalOutage(1);
+  assert.deepEqual([write.settled, write.error], [true, undefined]);
+  assert.equal(text(leader.machine, 'a'), '1');
+});
+
 test('the time that a read has spent on barriers counts towards its timeout', async () => {
   const { log, clock, router } = make();
   // As on a lagging node, each barrier fails after two seconds.
