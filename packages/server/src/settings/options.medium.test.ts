@@ -149,8 +149,3 @@ test('the error for a URL in place of an address does not show its password', ()
   for (const options of [{ join: [url] }, { bootstrap: true, advertise: url }])
     assert.throws(() => resolveOptions({ http: true, ...options }), /"redis:\/\/\(secret\)@web:6379"/);
 });
-
-test('a node does not start on a Node.js that is too old to run it', (t) => {
-  t.mock.property(process, 'threadCpuUsage', undefined as never);
-  assert.throws(() => resolveOptions({ http: true }), /dcache requires Node\.js 26, but this is v\d/);
-});

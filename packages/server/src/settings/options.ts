@@ -1,6 +1,7 @@
 import { type Address, hostLimits, isUnspecified, parseAddress, settingName, show } from '@dcache/base';
 import { parseEngine } from './engine-address.js';
 import { redisPorts, servesRedis } from './redis-ports.js';
+import { checkRuntime } from './runtime.js';
 import type { ServerOptions } from './server-options.js';
 import { defaultOf, optionName, serverSettings } from './settings.js';
 import { parseSetting, validateValue } from './values.js';
@@ -50,9 +51,7 @@ export interface ResolvedOptions extends Omit<FilledOptions, 'addr' | 'join'> {
  * Returns all options with their defaults. Throws a `TypeError` that names the option, its value and what is allowed.
  */
 export function resolveOptions(options: ServerOptions): ResolvedOptions {
-  // npm only warns about `engines`, and the node would fail much later, in its first long script.
-  if (!process.threadCpuUsage)
-    throw new TypeError(`dcache requires Node.js 26, but this is ${process.version}; upgrade it`);
+  checkRuntime();
   if (!options.grpc && !options.http && !servesRedis(options))
     throw new TypeError(`at least one protocol must be enabled; use --grpc, ${settingName('http')} or --resp`);
   const filledOptions = withDefaults(options);

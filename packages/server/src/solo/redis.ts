@@ -14,6 +14,7 @@ import { keyCountOf } from '@dcache/state';
 import type { ClientApis } from '../api/client-apis.js';
 import type { ServerStatus } from '../observe/status.js';
 import { basicPasswordOf } from '../security/tokens.js';
+import { checkRuntime } from '../settings/runtime.js';
 import { type CommandFault, CommandFaults } from './command-faults.js';
 import { DataFile } from './data-file.js';
 import { LocalRelay } from './local-relay.js';
@@ -231,6 +232,7 @@ class SoloNode implements RedisNode {
  * ```
  */
 export async function startRedis(options: RedisOptions = {}): Promise<TestRedis> {
+  checkRuntime();
   warnOfUnknownOptions('startRedis', options, knownOptions);
   const { host = '127.0.0.1', port = 0, password, maxBytes, nodes: nodeCount = 1, keepsAlive = false } = options;
   checkOptions(options, host, nodeCount);
