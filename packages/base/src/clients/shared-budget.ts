@@ -27,6 +27,8 @@ const tickMs = 1_000;
 const minEvictionDivisor = 16_384;
 /** How many shares may exceed the limit at a time: the one that has waited longest, and the most recent arrival. */
 const maxOverLimitShares = 2;
+/** A starved client is evicted only after this many times `stallMs`, in case such clients block each other. */
+const starvedStallFactor = 12;
 
 /**
  * Memory that all clients of a server share. A client may hold as many bytes as are free for the others (the dynamic
@@ -76,10 +78,10 @@ export class SharedBudget {
 
   /**
    * Creates a share for a client. `evict` is called at most once, and must cancel the work that holds the memory and
-   * close the share.
+   * close the share. `hasReadAll` returns whether no output is waiting for the client to read it.
    */
-  open(evict: () => void): Share {
-    return new Share(this, evict);
+  open(evict: () => void, hasReadAll?: () => boolean): Share {
+    return new Share(this, evict, hasReadAll);
   }
 
   /** Records that a share's size changed by `bytes`. Only `Share` calls this method, `fits`, `wait` and `closed`. */
@@ -149,7 +151,7 @@ export class SharedBudget {
 
   /** Whether a client is active enough to exceed the limit. A stalled client must not be granted more memory. */
   #isMakingProgress(share: Share): boolean {
-    return this.pausesWaiting || share.bytes === 0 || this.ticks - share.movedAt <= 1;
+    return this.pausesWaiting || share.bytes === 0 || share.isStarved || this.ticks - share.movedAt <= 1;
   }
 
   #startTicks(): void {
@@ -166,7 +168,7 @@ export class SharedBudget {
   }
 
   #isEvictable(share: Share): boolean {
-    const isStalled = this.ticks - share.movedAt >= this.#stallTicks;
+    const isStalled = this.ticks - share.movedAt >= this.#stallTicks * (share.isStarved ? starvedStallFactor : 1);
     const isPausedByServer = share.isPaused || (this.pausesWaiting && share.next !== undefined);
     const isWorthEvicting = share.bytes * minEvictionDivisor >= this.#maxBytes;
     return isStalled && !isPausedByServer && isWorthEvicting;
@@ -194,6 +196,7 @@ export class SharedBudget {
 export class Share {
   readonly #budget: SharedBudget;
   readonly #evict: () => void;
+  readonly #hasReadAll: (() => boolean) | undefined;
   /** The reservations that are waiting for memory, oldest first. */
   readonly #pendingReservations: PendingReservation[] = [];
   #bytes = 0;
@@ -202,9 +205,10 @@ export class Share {
   movedAt: number;
   #isPaused = false;
 
-  constructor(budget: SharedBudget, evict: () => void) {
+  constructor(budget: SharedBudget, evict: () => void, hasReadAll?: () => boolean) {
     this.#budget = budget;
     this.#evict = evict;
+    this.#hasReadAll = hasReadAll;
     this.movedAt = budget.ticks;
   }
 
@@ -225,6 +229,14 @@ export class Share {
   set isPaused(isPaused: boolean) {
     this.#isPaused = isPaused;
     this.moved();
+  }
+
+  /**
+   * Whether the client has read everything and is waiting for memory. It can still hold memory for later responses of
+   * its pipeline, which cannot be sent before the one that is waiting.
+   */
+  get isStarved(): boolean {
+    return this.next !== undefined && this.#hasReadAll?.() === true;
   }
 
   /** This share's oldest pending reservation. */

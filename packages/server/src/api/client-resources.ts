@@ -91,7 +91,10 @@ export class ClientResources {
   responseShareOf(socket: Socket): Share {
     const existing = this.#responseShares.get(socket);
     if (existing) return existing;
-    const share = this.responses.open(() => socket.destroy());
+    const share = this.responses.open(
+      () => socket.destroy(),
+      () => socket.writableLength === 0,
+    );
     this.#responseShares.set(socket, share);
     if (socket.destroyed) share.close();
     else closeWith(socket, share);
