@@ -38,3 +38,19 @@ test('starved clients that block each other are disconnected, but much later tha
   pass(40);
   assert.ok(shares.some(({ isClosed }) => isClosed));
 });
+
+test('a client that holds memory and waits for none is disconnected as stalled, even with nothing to read', () => {
+  const { connect, pass } = fullBudget();
+  const [idle, waiting] = [connect(0), connect(0)];
+  for (let read = 0; read < 2; read++) void waiting.wait(300);
+  pass(7);
+  assert.deepEqual([idle.isClosed, waiting.isClosed], [true, false]);
+});
+
+test('a waiting client without a socket of its own is not assumed to have read everything', () => {
+  const { responses } = new ClientResources({ maxBytes: 1_000, clock: new HandClock() });
+  const share = responses.open(() => {});
+  share.hold(600);
+  void share.wait(300);
+  assert.equal(share.isStarved, false);
+});
