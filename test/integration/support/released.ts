@@ -13,6 +13,7 @@ const root = fileURLToPath(new URL('../../../..', import.meta.url));
 
 /** The released commits, newest first, with their versions. This version must open the data of all of them. */
 export const releasedVersions = {
+  '970327fc65a2c113fd53e4e11cebd86a4c42ac12': '0.13.0',
   '0df8a86238e264d20caa75974df96a373070e144': '0.12.0',
   a0fc924b50128815cd5313b81b79592eb297d74b: '0.11.0',
   fef6031aca0818ee3758a539f29eac2d6c553eee: '0.10.0',
