@@ -28,7 +28,7 @@ tests:
         exp_alerts:
           - exp_labels: { job: dcache, severity: warning }
             exp_annotations:
-              summary: dcache was reset to an empty state, because a majority of its nodes restarted at once.
+              summary: dcache has lost its keys or its last changes, because a majority of its nodes restarted at once.
               runbook: docs/operations.md#lost-quorum
   # The storage of one cluster fails. Another cluster uploads at each interval.
   - interval: 1m

@@ -29,7 +29,7 @@ groups:
         expr: max by (job) (dcache_renewals_total) > min_over_time(max by (job) (dcache_renewals_total)[1h:1m])
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.job }} was reset to an empty state, because a majority of its nodes restarted at once.'
+          summary: '{{ $labels.job }} has lost its keys or its last changes, because a majority of its nodes restarted at once.'
           runbook: docs/operations.md#lost-quorum
       - alert: DcacheWritesLost
         # The loss usually precedes the first scrape of the instance, so increase() would miss it.

@@ -145,11 +145,14 @@ test('the remaining instance is told when the others have lost their memory', as
   redis.on('data-lost', () => losses++);
   await before.ready;
   await client.set('session', '1');
+  // After this read, the survivor has the write, even if it is a follower.
+  assert.equal(await client.get('session'), '1');
   assert.equal(losses, 0);
   await before.kill();
   await others().ready;
   await eventually('the loss is reported', () => losses === 1);
-  await eventually('the cluster is empty', async () => (await client.get('session')) === null);
+  await client.set('next', '1');
+  assert.equal(await client.get('session'), '1');
   client.disconnect();
   await redis.stop();
 });

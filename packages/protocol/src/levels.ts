@@ -32,8 +32,10 @@ export const adaptiveEvictionLevel = 13;
 export const recencyEvictionLevel = 14;
 /** Feature level for a `SetManyCommand` within a transaction. Version 0.11.0 has this level. */
 const nestedSetManyLevel = 14;
+/** Feature level for `SalvageCommand` (release 0.14.0). */
+export const salvageLevel = 15;
 /** The highest feature level that this version knows. */
-export const latestLevel: number = 14;
+export const latestLevel: number = 15;
 
 /** Returns the feature level needed to write a key. `baseLevel` is the level needed in database 0. */
 function levelOfKey(key: Uint8Array, baseLevel: number): number {
@@ -82,6 +84,8 @@ export function levelOf(command: Command): number {
       return command.missedBytes === undefined ? initialLevel : missesLevel;
     case CommandType.renew:
       return renewalLevel;
+    case CommandType.salvage:
+      return salvageLevel;
     case CommandType.raise:
       // Members must support both the level being raised to and the `raise` command itself.
       return Math.max(command.level, collectionsLevel);

@@ -359,6 +359,7 @@ test('a stamp or condition on a command that does not support it causes an error
     [{ type: CommandType.flush, database: 1 }, 2],
     [{ type: CommandType.swap, databases: [0, 15] }, 2],
     [{ type: CommandType.renew }, 0],
+    [{ type: CommandType.salvage }, 0],
     [{ type: CommandType.raise, level: 7 }, 0],
     [{ type: CommandType.seal, isSealed: true }, 0],
     [{ type: CommandType.prepare, key: utf8('k'), update: emptied }, 0],

@@ -24,6 +24,7 @@ export function changedKeysOf(command: Command): readonly Uint8Array[] | 'all' {
     case CommandType.flush:
     case CommandType.swap:
     case CommandType.renew:
+    case CommandType.salvage:
       return 'all';
     case CommandType.transaction: {
       const keys: Uint8Array[] = [];

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Command, CommandType, ConditionType, ReplyType, type SetCommand } from '@dcache/protocol';
 import { cut, failed, Machine, ok, set } from '#test/state-machine.js';
+import { renewalRevisionStep } from './cache-content.js';
 
 test('a session applies a repeated write once, in later entries and after a snapshot', async () => {
   const machine = new Machine();
@@ -40,6 +41,27 @@ test('a closed or expired session refuses writes', () => {
   machine.nowMs += 1_001;
   assert.deepEqual(machine.one(set('x', '1', { session: { session: b, sequence: 1, lowestUnanswered: 1 } })), expired);
   assert.equal(machine.get('x'), undefined);
+});
+
+test('a renewal ends sessions and idempotency keys and skips revisions, and only `salvage` keeps the keys', () => {
+  for (const [type, kept] of [
+    [CommandType.renew, undefined],
+    [CommandType.salvage, '1'],
+  ] as const) {
+    const machine = new Machine();
+    const session = machine.one({ type: CommandType.openSession, ttlMs: 10_000 }).revision;
+    const idempotency = { key: Buffer.alloc(16, 1), fingerprint: Buffer.alloc(16, 1) };
+    const keyed: Command = { ...(set('k', '1') as SetCommand), idempotency };
+    machine.one(keyed);
+    const changes: string[] = [];
+    machine.inner.onChange = ({ kind }) => changes.push(kind);
+    assert.deepEqual(machine.one({ type }), ok(renewalRevisionStep));
+    assert.deepEqual(changes, ['replaced']);
+    assert.equal(machine.get('k'), kept);
+    const retry = set('x', '1', { session: { session, sequence: 1, lowestUnanswered: 1 } });
+    assert.equal(machine.one(retry).type, ReplyType.sessionExpired);
+    assert.deepEqual(machine.one(keyed), ok(renewalRevisionStep + 1));
+  }
 });
 
 test('a request with an idempotency key is applied once, also by a node that has restored a snapshot', async () => {

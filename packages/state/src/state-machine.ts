@@ -387,6 +387,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
       case CommandType.closeSession:
         return this.#sessions.close(command.id) ? ok(++content.revision) : notFound;
       case CommandType.renew:
+      case CommandType.salvage:
         this.#sessions = new SessionTable();
         this.#idempotency = new IdempotencyTable();
         return content.apply(command);

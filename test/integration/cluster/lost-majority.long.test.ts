@@ -7,8 +7,15 @@ import { Cluster, http, Node } from '../support/harness.js';
 
 const addressOf = (node: Node): string => `127.0.0.1:${node.rpcPort}`;
 
-test('after two of three nodes have restarted, the cluster serves again, empty, with higher revisions', async () => {
-  const cluster = await Cluster.start(3);
+test('after two of three nodes have restarted, a cache serves again, empty, with higher revisions', () =>
+  restartMajority([], 404));
+
+test('after two of three nodes without eviction have restarted, the keys of the third remain', () =>
+  restartMajority(['--eviction', 'none'], 200));
+
+/** `status` is the expected response to a read of a key that the survivor had. */
+async function restartMajority(flags: readonly string[], status: number): Promise<void> {
+  const cluster = await Cluster.start(3, [...flags]);
   const [survivor, ...lost] = cluster.nodes as [Node, Node, Node];
   await using client = new Client({ address: cluster.nodes.map(addressOf), timeoutMs: 30_000 });
   const watching = new AbortController();
@@ -22,12 +29,12 @@ test('after two of three nodes have restarted, the cluster serves again, empty, 
       await client.set('first', '1');
       return changes.length > 0;
     });
+    assert.equal((await survivor.get('lock')).status, 200);
     await Promise.all(lost.map((node) => node.kill()));
     for (const node of lost) node.start('--join', survivor.serfAddress);
     await cluster.formed(3);
-    // The write may be in the old log only on the lost nodes, so no node may return it.
-    for (const node of cluster.nodes) assert.equal((await node.get('lock')).status, 404);
-    const after = await client.set('lock', 'theirs', { ifAbsent: true });
+    for (const node of cluster.nodes) assert.equal((await node.get('lock')).status, status);
+    const after = await client.set('lock', 'theirs');
     assert.ok(after > before, `${after} is above ${before}`);
     await eventually('the watch goes on', () => changes.at(-1)?.revision === after);
     assert.ok(
@@ -45,7 +52,7 @@ test('after two of three nodes have restarted, the cluster serves again, empty, 
     await watch;
     await cluster.destroy();
   }
-});
+}
 
 test('after one of two nodes has restarted, every acknowledged write is still there', async () => {
   const cluster = await Cluster.start(2);

@@ -20,8 +20,8 @@ export interface ServerContext {
    */
   readonly onFatal?: (error: Error) => void;
   /**
-   * Called when an in-memory cluster loses its majority and restarts empty. Also called when a new node replays that
-   * event while catching up.
+   * Called when an in-memory cluster continues after losing its majority, empty or without the last changes. Also
+   * called when a new node replays that event while catching up.
    */
   readonly onDataLost?: () => void;
   /**

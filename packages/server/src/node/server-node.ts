@@ -385,7 +385,7 @@ export class ServerNode {
 }
 
 /**
- * Calls `listener` when the cluster restarts empty after losing its majority. Such a restart raises the revision to the
+ * Calls `listener` when the cluster continues after losing its majority. Such a renewal raises the revision to the
  * next multiple of `renewalRevisionStep` (docs/design/membership.md#a-lost-majority).
  */
 function onRenewal({ changes }: Group, listener: () => void): void {

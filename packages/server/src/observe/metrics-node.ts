@@ -170,12 +170,12 @@ function serverFamilies(node: NodeStats): Family[] {
     gauge('dcache_sessions', 'Open client sessions.', sessions),
     gauge(
       'dcache_revision',
-      'Increases with each applied write, from a random initial value. Jumps when the cluster resets to an empty state.',
+      'Increases with each applied write, from a random initial value. Jumps when a majority has lost its data.',
       revision,
     ),
     counter(
       'dcache_renewals_total',
-      'Times the cluster reset to an empty state because a majority lost its data.',
+      'Times the cluster continued after a majority lost its data.',
       Math.floor(revision / renewalRevisionStep),
     ),
     gauge('dcache_log_time_seconds', 'Log time of the last applied entry, as Unix time.', stampMs / 1_000),

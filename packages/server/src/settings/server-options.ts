@@ -64,8 +64,8 @@ export interface ServerOptions {
   /** Eviction policy, set by the node that bootstraps the cluster. Default `s3fifo`; `sieve` is an alias. */
   readonly eviction?: EvictionPolicy;
   /**
-   * What an in-memory cluster does when a majority of its voters restart without data. `renew` starts over, empty or
-   * from the backup. `wait` keeps the old data until an operator intervenes. Default `renew`.
+   * What an in-memory cluster does when a majority of its voters restart without data. `renew` continues from the
+   * backup, or else with the survivors' keys if `eviction` is `none`, or else empty. `wait` keeps the old data until an operator intervenes. Default `renew`.
    */
   readonly lostMajority?: 'renew' | 'wait';
   /** TTL for writes to this node that do not specify a TTL, in milliseconds. Default 0: no expiry. */

@@ -11,6 +11,11 @@ export interface KnownChange {
   readonly appliedMs: number;
 }
 
+interface Renewal extends Pick<KnownChange, 'kind' | 'revision' | 'appliedMs'> {
+  /** The revisions of the keys that the cluster has kept. */
+  readonly kept: ReadonlyMap<string, number | undefined>;
+}
+
 /**
  * All changes of the cache in the order of the log, as reported by the first node that applied them. All other nodes
  * must report the same.
@@ -19,7 +24,7 @@ export class ChangeLog {
   readonly #all: KnownChange[] = [];
   readonly #byIndex = new Map<number, KnownChange[]>();
   readonly #byKey = new Map<string, KnownChange[]>();
-  readonly #renewals: Pick<KnownChange, 'kind' | 'revision' | 'appliedMs'>[] = [];
+  readonly #renewals: Renewal[] = [];
   /** Between these indexes, the survivors of a lost majority can have other entries than the lost nodes had. */
   readonly #forks: { readonly from: number; readonly to: number }[] = [];
   readonly #nowMs: () => number;
@@ -61,9 +66,15 @@ export class ChangeLog {
     this.#forks.push({ from: index, to: (this.#all.at(-1)?.at.index ?? 0) + 1 });
   }
 
-  /** Records that the cluster has begun again at this revision, which removes all keys. */
-  renewed(revision: number): void {
-    this.#renewals.push({ kind: 'replaced', revision, appliedMs: this.#nowMs() });
+  /** Records that the cluster has begun again at this revision, with the keys for which `revisionOf` has a result. */
+  renewed(revision: number, revisionOf: (key: string) => number | undefined): void {
+    const kept = new Map(this.#byKey.keys().map((key) => [key, revisionOf(key)]));
+    this.#renewals.push({ kind: 'replaced', revision, appliedMs: this.#nowMs(), kept });
+  }
+
+  /** Whether the cluster has begun again with this revision of a key. */
+  isKept(key: string, revision: number): boolean {
+    return this.#renewals.some(({ kept }) => kept.get(key) === revision);
   }
 
   /** The changes after `from`, up to `to`, in order. */
@@ -83,9 +94,12 @@ export class ChangeLog {
     const all = this.#byKey.get(key) ?? [];
     let at = all.length;
     while (at > 0 && isLater(all[at - 1]!, revision)) at--;
-    const renewal = this.#renewals.find((one) => one.revision > revision);
     // A change before a new beginning may have been lost with the nodes that knew it.
-    return renewal ?? all[at];
+    const renewals = this.#renewals.filter((one) => one.revision > revision);
+    const sinceMs = renewals.at(-1)?.appliedMs ?? 0;
+    return (
+      renewals.find(({ kept }) => kept.get(key) !== revision) ?? all.slice(at).find((one) => one.appliedMs >= sinceMs)
+    );
   }
 }
 

@@ -1,4 +1,5 @@
 import type { NodeId, RaftErrorCode, RaftStatus } from '@dcache/raft';
+import type { Store } from '@dcache/store';
 import type { Change } from 'dcache/simulation';
 import { Connections } from '../platform/connections.js';
 import { Pool } from '../platform/pool.js';
@@ -22,6 +23,8 @@ export interface DriverSettings {
   /** Desired number of nodes. */
   readonly size: number;
   readonly isDurable: boolean;
+  /** Whether the eviction policy is `none`. */
+  readonly neverEvicts?: boolean;
   /** Whether there are lease reads. The clocks then differ only as much as leases allow. */
   readonly usesLease: boolean;
   /** The node whose wall clock is wrong by an hour. 0 for none. */
@@ -75,8 +78,8 @@ export class DriverCluster {
   onStarted: (node: SimulatedNode) => void = () => {};
   /** Called when a node becomes leader. */
   onElected: () => void = () => {};
-  /** Called when the first node has removed all entries, because the cluster begins again. */
-  onRenewed: () => void = () => {};
+  /** Called when the cluster begins again, with the store of the first node that does so. */
+  onRenewed: (store: Store) => void = () => {};
   /** Called for each change that a node applies. It may throw a `Violation`. */
   /** Undefined in runs whose clocks are too bad for leases. */
   leaseReaders: LeaseReaders | undefined;
@@ -149,6 +152,7 @@ export class DriverCluster {
       connections,
       isDurable: settings.isDurable,
       removeFailedAfterMs: settings.removeFailedAfterMs,
+      neverEvicts: settings.neverEvicts,
       notifies: settings.notifies,
       readsAtLease: settings.readsAtLease,
       mutation: settings.mutation,
@@ -217,9 +221,11 @@ export class DriverCluster {
     this.leaseReaders?.changed(id, change);
     if (change.kind !== 'replaced' || !this.renewals.replaced(id, change.revision)) return;
     this.count('renewal');
-    this.note(`node ${id} begins again, empty`);
-    this.log.renewed(change.revision);
-    this.onRenewed();
+    const { store, keyCount } = this.members.get(id)!.node!.group.stateMachine;
+    this.note(`node ${id} begins again with ${keyCount} keys`);
+    if (keyCount > 0) this.count('renewal with keys');
+    this.log.renewed(change.revision, (key) => store.peekMeta(Buffer.from(key, 'latin1'))?.revision);
+    this.onRenewed(store);
   }
 
   /** Adds a node of another cluster to the gossip pool, for this time. */

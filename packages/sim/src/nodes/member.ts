@@ -37,6 +37,7 @@ export interface MemberWorld {
   readonly connections: Connections;
   readonly isDurable: boolean;
   readonly removeFailedAfterMs: number | undefined;
+  readonly neverEvicts: boolean | undefined;
   readonly notifies: boolean | undefined;
   readonly readsAtLease: boolean | undefined;
   readonly mutation: DriverMutation | undefined;
@@ -304,6 +305,7 @@ export class Member {
         ...(join && { join }),
         inMemory: !isDurable,
         maxBytes: 16 * 1_048_576,
+        eviction: this.#world.neverEvicts ? 'none' : 'sieve',
         voters: voterLimit,
         zone: zoneOf(this.id),
         removeFailedAfterMs,

@@ -140,7 +140,9 @@ export class NearClient {
     counted('near hit (local)');
     const written = this.#written.get(key) ?? 0;
     const what = `${this.#name} is given revision ${revision} of ${key}`;
-    if (revision < written) throw new Violation('near', `${what} after it has written ${written}`);
+    // A renewal may lose the client's write, and keep an earlier revision.
+    if (revision < written && !log.isKept(key, revision))
+      throw new Violation('near', `${what} after it has written ${written}`);
     const next = log.after(key, revision);
     const lagMs = next ? scheduler.nowMs - next.appliedMs : 0;
     if (lagMs > longestLagMs)

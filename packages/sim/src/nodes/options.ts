@@ -16,6 +16,8 @@ export interface DriverRunOptions {
   readonly size?: number;
   /** Default: random. */
   readonly isDurable?: boolean;
+  /** Whether the eviction policy is `none`, so that the survivors of a lost majority keep their keys. Default false. */
+  readonly neverEvicts?: boolean;
   /** Whether healthy members are replaced sometimes. Default true. */
   readonly isRestless?: boolean;
   /** The possible faults. One that is listed several times is more frequent. Default: random. */

@@ -9,6 +9,7 @@ import {
   RespDouble,
   UpdateType,
 } from '@dcache/protocol';
+import type { Store } from '@dcache/store';
 import { withIdempotency } from 'dcache/simulation';
 import type { CacheAction, CacheStep } from '../checker/cache-model.js';
 import { ask, askTogether } from '../platform/ask.js';
@@ -33,6 +34,7 @@ export const counter = 'n';
 /** A list and a sorted set, which Redis clients use as a queue and for scores. */
 const queue = 'q';
 const scores = 's';
+export const collections: readonly string[] = [queue, scores];
 
 /** Keys that occur together in transactions. The history treats them as one object. */
 export interface Accounts {
@@ -142,6 +144,12 @@ function writeByRedis(world: RequestWorld, key: string): Request {
     isRepeatable: false,
     send: async (node) => [{ f: 'delete', key, existed: (await ask(node.connect(), 'del', key)) === 1 }],
   };
+}
+
+/** Describes the value that a key has in `store` as a write. Undefined if the key is missing. */
+export function storedValue(store: Store, key: string): CacheAction | undefined {
+  const found = store.withoutTouches(() => store.get(Buffer.from(key)));
+  return found && [{ f: 'set', key, value: textOf(found.value) }];
 }
 
 export function write({ nextValue }: RequestWorld, key: string): Request {

@@ -58,9 +58,16 @@ test('a cluster in memory continues after a majority has restarted, but not afte
   const summaries = await hold(seedCount(25, 10), { isDurable: false, faults: lossFaults });
   for (const event of ['renewal', 'paused majority', 'split'])
     assert.ok(counted(summaries, event) >= summaries.length / 5, event);
+  assert.equal(counted(summaries, 'renewal with keys'), 0);
   // Few of those runs have an even number of voters, of which exactly half can be lost.
   const even = await hold(2, { size: 4, isDurable: false, isRestless: false, faults: ['lost majority', 'heal'] });
   assert.ok(counted(even, 'recovery') > counted(even, 'renewal'), 'half of the voters keep the data');
+});
+
+test('without eviction, the survivors of a restarted majority continue with their keys', async () => {
+  const summaries = await hold(seedCount(25, 4), { isDurable: false, neverEvicts: true, faults: lossFaults });
+  assert.ok(counted(summaries, 'renewal') > 0);
+  assert.equal(counted(summaries, 'renewal with keys'), counted(summaries, 'renewal'));
 });
 
 /** Thirteen of 25 nodes stop at once, among them a majority of the voters. */

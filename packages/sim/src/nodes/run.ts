@@ -3,6 +3,7 @@
  * and their connections, timers and promises. `../raft/run.ts` simulates only the Raft core, with a driver of its own.
  */
 import { SeededRandom } from '@dcache/base';
+import type { Store } from '@dcache/store';
 import type { CacheAction } from '../checker/cache-model.js';
 import { type CacheFault, judgeCache } from '../checker/judge-cache.js';
 import { SearchLimitError } from '../checker/search.js';
@@ -26,7 +27,17 @@ import { DriverOperator } from './operator.js';
 import type { DriverRunOptions, DriverRunResult } from './options.js';
 import { Pipelines, type PipelineWorld } from './pipelines.js';
 import { Publishers } from './publishers.js';
-import { counter, deposit, newAccounts, type RequestWorld, read, registers, write } from './requests.js';
+import {
+  collections,
+  counter,
+  deposit,
+  newAccounts,
+  type RequestWorld,
+  read,
+  registers,
+  storedValue,
+  write,
+} from './requests.js';
 
 /** A run has at least 500 operations per minute. */
 const msPerOperation = 120;
@@ -112,6 +123,7 @@ class DriverRun {
     this.#settings = {
       size: options.size ?? size,
       isDurable: options.isDurable ?? isDurable,
+      ...(options.neverEvicts && { neverEvicts: true }),
       usesLease,
       mutation,
       // If the clock of the first node is ahead, so is log time, which then hides how long no node was running.
@@ -178,7 +190,7 @@ class DriverRun {
     this.#cluster.onStarted = (node) => {
       if (this.#publishers) this.#cluster.watch(this.#publishers.join(node));
     };
-    this.#cluster.onRenewed = () => this.#history.beginAgain();
+    this.#cluster.onRenewed = (store) => this.#beginAgain(store);
     this.#operator = new DriverOperator(this.#cluster);
     this.#operator.isRestless = options.isRestless ?? true;
     this.#faults = new DriverFaults(
@@ -403,11 +415,29 @@ class DriverRun {
     await this.#await(deadlineMs, what, () => isServed);
   }
 
+  /** Begins a new period of the history, whose first writes are the values that the cluster has kept. */
+  #beginAgain(store: Store): void {
+    this.#history.beginAgain();
+    const accounts = Array.from({ length: 1 + this.#openTransfers / maxOpenPerAccounts }, (_, i) => newAccounts(1 + i));
+    const singles = [...registers, counter].map((key) => ({ name: key, keys: [key] }));
+    for (const { name, keys } of [...singles, ...accounts]) {
+      const action = keys.flatMap((key) => storedValue(store, key) ?? []);
+      if (action.length > 0) this.#history.ok(this.#history.invoke('survivor', name, action), action);
+    }
+  }
+
   #judge(): void {
     const isCounter = (key: string): boolean => !(registers as readonly string[]).includes(key);
     let fault: CacheFault | undefined;
     try {
-      for (const operations of this.#history.periods()) fault ??= judgeCache(operations, isCounter);
+      for (const [period, operations] of this.#history.periods().entries()) {
+        // `#beginAgain` does not describe the collections that were kept.
+        const skipped = period > 0 && this.#settings.neverEvicts ? collections : [];
+        fault ??= judgeCache(
+          operations.filter(({ key }) => !skipped.includes(key)),
+          isCounter,
+        );
+      }
     } catch (error) {
       if (!(error instanceof SearchLimitError)) throw error;
       this.#cluster.count('not judged');
