@@ -22,7 +22,7 @@ import * as test from 'vitest';
 import { freePort } from './free-port.mjs';
 
 const rpcPort = await freePort();
-const server = new Server({ grpc: true, standalone: true, rpcPort, serfAddr: '127.0.0.1:' + (await freePort()) });
+const server = new Server({ grpc: true, standalone: true, rpcPort, addr: '127.0.0.1:' + (await freePort()) });
 await server.start();
 const client = new Client({ address: '127.0.0.1:' + rpcPort });
 await client.set('outside', 'stays');

@@ -242,7 +242,7 @@ test('fillers can return no value, skip the cache, or set the value themselves',
   assert.equal(cache.get('own'), 'v');
   cache.invalidateTags('t');
   assert.equal(cache.get('own'), undefined);
-  assert.equal(await cache.wrap(async (id: number) => `user ${id}`, { key: (id) => `u${id}` })(7), 'user 7');
+  assert.equal(await cache.wrap(async (id: number) => `user ${id}`, { name: '', key: (id) => `u${id}` })(7), 'user 7');
   assert.equal(cache.get('u7'), 'user 7');
 });
 

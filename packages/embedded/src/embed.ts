@@ -297,11 +297,11 @@ export async function embedWith(
   site?: CallSite,
   acceleratorClass?: typeof Accelerator,
 ): Promise<EmbeddedRedis & { readonly hasLostWrites: boolean; noteCrash(): void }> {
-  const { signal } = options;
-  signal?.throwIfAborted();
   const config = withSettingNames(settingNamesOf(entryPoint), () =>
     resolveOptions(options, isWorkerProcess(), entryPoint),
   );
+  const { signal } = options;
+  signal?.throwIfAborted();
   const redis = await reuseOrStart(
     site,
     config,

@@ -3,6 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { withSettingNames } from '@dcache/base';
 import { normalizeArguments, settings } from 'dcache/embedding/command-line';
+import { embedRedis } from './embed-redis.js';
 import { resolveOptions } from './resolved-options.js';
 import { flags } from './run/flags.js';
 import { settingNamesOf } from './setting-names.js';
@@ -86,4 +87,10 @@ test('the server accepts the names of dcache run', () => {
     normalizeArguments(['--listen=a:1', '--peers', '--expect', '--port', '--stream-port']).join(' '),
     '--serf-addr=a:1 --join --bootstrap-expect --redis-port --rpc-port',
   );
+});
+
+test('embedRedis rejects an unknown option, and options that are not an object', async () => {
+  const start = (options: unknown) => embedRedis(options as never).then((redis) => redis.stop());
+  await assert.rejects(start({ datadir: './data' }), { code: 'bad-argument', message: /did you mean dataDir\?/ });
+  for (const options of ['./data', 6379, null]) await assert.rejects(start(options), /must be an object/);
 });

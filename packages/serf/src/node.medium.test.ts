@@ -260,13 +260,10 @@ test('an error names the invalid option and its valid values', () => {
   assert.throws(() => new Serf({ name: 'a', keyring: ['not base64!'] }), { code: 'keyring' });
 });
 
-test('an unknown option causes a warning with the known ones', (context) => {
-  const warned = context.mock.method(process, 'emitWarning', () => {});
-  new Serf({ ...local(), name: 'a', snapshotpath: 'x' } as never);
-  assert.equal(warned.mock.callCount(), 1);
-  assert.match(
-    String(warned.mock.calls[0]!.arguments[0]),
-    /^new Serf has no option "snapshotpath" and ignores it; valid options are name, .*snapshotPath.*probeIntervalMs/,
+test('an unknown option is rejected with the known ones', () => {
+  assert.throws(
+    () => new Serf({ ...local(), name: 'a', snapshotpath: 'x' } as never),
+    /new Serf has no option "snapshotpath"; valid options are name, .*probeIntervalMs.*; did you mean snapshotPath\?/,
   );
 });
 

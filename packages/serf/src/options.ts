@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import {
   type Clock,
+  checkKnownOptions,
   type Known,
   type Logger,
   type Random,
@@ -8,7 +9,6 @@ import {
   systemClock,
   systemRandom,
   utf8,
-  warnOfUnknownOptions,
 } from '@dcache/base';
 import type { ConflictReport } from './conflict.js';
 import { lan, type Timing, userEventHardLimitBytes } from './core/config.js';
@@ -148,11 +148,11 @@ const timingMinimums: Partial<Record<keyof Timing, number>> = {
 
 /**
  * Validates the options and fills in defaults. For an invalid option, throws a `TypeError` with its name, its value and
- * the valid values. Warns about unknown options.
+ * the valid values.
  */
 export function resolveOptions(options: SerfOptions): ResolvedOptions {
   const knownTimingOptions = Object.fromEntries(Object.keys(lan()).map((name): [string, true] => [name, true]));
-  warnOfUnknownOptions('new Serf', options, { ...knownOptions, ...knownTimingOptions });
+  checkKnownOptions(options, { ...knownOptions, ...knownTimingOptions }, 'new Serf');
   const { name, tags = {}, label = '' } = options;
   if (typeof name !== 'string' || name.length < 1 || name.length > maxNameLength)
     throw new TypeError(`name must be a string of 1 to ${maxNameLength} characters, got ${JSON.stringify(name)}`);

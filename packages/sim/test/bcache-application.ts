@@ -70,7 +70,7 @@ export class Application {
     return [
       (cache) => cache.getOrSet(missing(), fill, optionsOf(missing())),
       (cache) => cache.getOrSetMany([missing()], (keys) => keys.map((key) => [key, fill(key)]), optionsOf(missing())),
-      (cache) => cache.wrap(fill, { key: (key) => key, ...optionsOf(missing()) })(missing()),
+      (cache) => cache.wrap(fill, { name: '', key: (key) => key, ...optionsOf(missing()) })(missing()),
       (cache) => cache.getWithFiller('untagged', fill, ttl),
       (cache) => cache.update(updated, () => fill(updated), optionsOf(updated)),
       (cache) => {

@@ -236,10 +236,8 @@ test('deletePrefix warns once if a prefix that looks like a pattern matches noth
   assert.equal(warn.mock.callCount(), 1);
 });
 
-test('bcache warns if its store is a client instead of a ClientStore', async (t) => {
-  const warn = t.mock.method(process, 'emitWarning', () => {});
+test('bcache rejects a client as its store, and suggests a ClientStore', async () => {
   await using client = connect();
-  for (const store of [new ClientStore(client), client as never]) await (await createCache({ store })).close();
-  assert.equal(warn.mock.callCount(), 1);
-  assert.match(String(warn.mock.calls[0]!.arguments[0]), /new ClientStore\(client\)/);
+  await (await createCache({ store: new ClientStore(client) })).close();
+  await assert.rejects(createCache({ store: client as never }), /new ClientStore\(client\)/);
 });

@@ -27,8 +27,10 @@ export class KeyvBcache extends EventEmitter {
    */
   #addsPrefix = false;
 
-  constructor(cache: Namespace<unknown>) {
+  constructor(cache: Namespace<unknown>);
+  constructor(cache: Namespace<unknown>, extra?: unknown) {
     super();
+    if (extra !== undefined) throw new ArgumentError('KeyvBcache takes no options; pass namespace and ttl to new Keyv');
     if (typeof (cache as Partial<Namespace<unknown>> | undefined)?.getOrSet !== 'function') {
       const actual = cache instanceof Promise ? 'a promise; await createCache first' : show(cache);
       throw new ArgumentError(`KeyvBcache requires a cache or one of its namespaces, got ${actual}`);

@@ -55,5 +55,7 @@ test('a handler takes inherited options, and rejects a promise of a cache', asyn
   const { cache } = await openNextCache(Object.create({ bus: new MemoryHub().bus('inherited') }));
   assert.equal(cache['driver'].peerId, 'inherited');
   const promise = Object.assign(createCache(), { maxKeys: 53 });
-  await assert.rejects(openNextCache(promise), /must be an object, got a Promise/);
+  assert.throws(() => openNextCache(promise), /must be an object, got a Promise/);
+  assert.throws(() => openNextCache('redis://cache' as never), /must be an object/);
+  assert.throws(() => openNextCache({ maxkeys: 1 } as never), /did you mean maxKeys/);
 });

@@ -1,9 +1,10 @@
 import { createHash } from 'node:crypto';
+import { checkKnownOptions } from '@dcache/base';
 import type { Namespace } from '../api/namespace.js';
 import { type Duration, exactMs } from '../arguments/duration.js';
 import { Cache } from '../cache.js';
 import { networkOptionNames } from '../net/options.js';
-import type { CacheOptions } from '../options.js';
+import { type CacheOptions, optionNames } from '../options.js';
 import { withTimeout } from '../time/wait.js';
 import { NextTags } from './next-tags.js';
 
@@ -45,6 +46,7 @@ export function isNextWorker(): boolean {
  * Returns the cache for a handler. Workers are short-lived and must not use the site's data, so their cache is local.
  */
 export function openNextCache(source: NextCacheSource): Promise<NextCache> {
+  if (!isCache(source)) checkKnownOptions(source, optionNames, 'a Next.js cache handler');
   const cachePromise = cachesBySource.get(source) ?? (isCache(source) ? adopt(source) : findOrOpen(source));
   // The callers of the handler receive this error.
   cachePromise.catch(() => {});
@@ -54,7 +56,7 @@ export function openNextCache(source: NextCacheSource): Promise<NextCache> {
 
 /** `instanceof` would not recognize a cache from another copy of this module. */
 function isCache(source: NextCacheSource): source is Namespace<unknown> {
-  return 'namespace' in source && typeof source.namespace === 'function';
+  return typeof (source as Partial<Namespace<unknown>> | undefined)?.namespace === 'function';
 }
 
 /** How long a new server waits for its peers' revalidations. */

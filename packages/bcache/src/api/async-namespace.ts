@@ -1,5 +1,6 @@
 import type { Duration } from '../arguments/duration.js';
 import type { MemoryNamespace } from './memory-namespace.js';
+import { rejectExtraArgument } from './mistaken-calls.js';
 import type { CounterOptions } from './namespace-options.js';
 
 /**
@@ -46,7 +47,9 @@ export class AsyncNamespace<V> {
   }
 
   /** Returns whether the key has an unexpired value. */
-  async has(key: string): Promise<boolean> {
+  has(key: string): Promise<boolean>;
+  async has(key: string, extra?: unknown, third?: unknown): Promise<boolean> {
+    if (extra !== undefined) rejectExtraArgument('has', extra, third);
     return (await this.#recover([key])).has(key) || this.#memory.has(key);
   }
 

@@ -50,7 +50,7 @@ test('no public object shows the values of a cache or its keys of encryption', a
     RateLimiter: new RateLimiter(cache, { name: 'login', limit: 1, window: '1m' }),
     CacheError: await cache.getOrSet('recursive', () => cache.getOrSet('recursive', () => 1)).catch((error) => error),
     ArgumentError: catchError(() => cache.increment('session')),
-    wrapped: cache.wrap(async () => 1, { key: () => 'session' }),
+    wrapped: cache.wrap(async () => 1, { name: '', key: () => 'session' }),
     keyv: new KeyvBcache(cache),
     next: nextCacheHandler(cache),
     isr: new (nextIsrCacheHandler(cache))(),

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLogger } from '@dcache/base';
+import { ArgumentError, silentLogger } from '@dcache/base';
+import { KeyvBcache } from '../adapters/keyv.js';
 import { createCache } from '../cache.js';
 
 async function watched() {
@@ -11,22 +12,51 @@ async function watched() {
   return { cache, warnings };
 }
 
-for (const [method, given, advice, remaining] of [
-  ['clear', ['a'], 'deletePrefix(prefix)', ''],
-  ['keys', ['a'], 'startsWith(prefix)', 'ab'],
-  ['has', ['a', 'b'], 'every(', 'ab'],
-  ['set', ['c', 1, '1h', { tags: ['c'] }], '{ ttl, tags }', 'abc'],
-  ['delete', ['a', 'b', 'c'], 'deleteMany([a, b])', 'b'],
-  ['deleteMany', [['a'], ['b']], '[...a, ...b]', 'b'],
-  ['deletePrefix', ['a', 'b'], 'once for each prefix', 'b'],
-  ['deletePrefix', ['a*'], "deletePrefix('user:')", 'ab'],
-  ['invalidateTags', ['a', 'b'], 'invalidateTags([a, b])', 'b'],
-  ['getOrSetMany', [['1'], () => new Map([[1, 1]])], 'not requested', 'ab'],
+const one = () => 1;
+const tagged = { tags: ['c'] };
+
+for (const [method, given, advice] of [
+  ['clear', ['a'], 'deletePrefix(prefix)'],
+  ['clear', [{ tags: ['a'] }], 'deletePrefix(prefix)'],
+  ['keys', ['a'], 'startsWith(prefix)'],
+  ['has', ['a', 'b'], 'every('],
+  ['delete', ['a', 'b', 'c'], 'deleteMany([a, b])'],
+  ['deleteMany', [['a'], ['b']], '[...a, ...b]'],
+  ['deleteMany', [['a', 7]], 'key must be a string'],
+  ['deletePrefix', ['a', 'b'], 'once for each prefix'],
+  ['invalidateTags', ['a', 'b'], 'invalidateTags([a, b])'],
+  ['set', ['c', 1, '1h', tagged], '{ ttl, tags }'],
+  ['setMany', [[['c', 1]], '1h', tagged], '{ ttl, tags }'],
+  ['update', ['c', one, '1h', tagged], '{ ttl, tags }'],
+  ['getOrSet', ['c', one, '1h', tagged], '{ ttl, tags }'],
+  ['getOrSetMany', [['c'], () => new Map([['c', 1]]), '1h', tagged], '{ ttl, tags }'],
+  ['wrap', [one, '1h', tagged], '{ ttl, tags }'],
+  ['wrap', [one, null], 'must be an object'],
 ] as const)
-  test(`${method} with the arguments ${JSON.stringify(given)} keeps its effect, and warns once`, async () => {
+  test(`${method} with the arguments ${JSON.stringify(given)} throws, and changes nothing`, async () => {
+    const { cache, warnings } = await watched();
+    await assert.rejects(
+      async () => Reflect.apply(cache[method], cache, given),
+      (error) => error instanceof ArgumentError && error.message.includes(advice),
+    );
+    assert.deepEqual([...[...cache.keys()].sort(), ...warnings], ['a', 'b']);
+    await cache.close();
+  });
+
+test('async.has and the Keyv adapter reject an extra argument', async () => {
+  await using cache = await createCache();
+  await assert.rejects(Reflect.apply(cache.async.has, cache.async, ['a', 'b']), /has\(key\) takes one argument/);
+  assert.throws(() => Reflect.construct(KeyvBcache, [cache, { namespace: 'users' }]), /pass namespace .* to new Keyv/);
+});
+
+for (const [method, given, advice] of [
+  ['deletePrefix', ['a*'], "deletePrefix('user:')"],
+  ['getOrSetMany', [['1'], () => new Map([[1, 1]])], 'not requested'],
+] as const)
+  test(`${method} with the arguments ${JSON.stringify(given)} is valid, but warns once`, async () => {
     const { cache, warnings } = await watched();
     for (let i = 0; i < 2; i++) await Reflect.apply(cache[method], cache, given);
-    assert.equal([...cache.keys()].sort().join(''), remaining);
+    assert.deepEqual([...cache.keys()].sort(), ['a', 'b']);
     assert.deepEqual(
       warnings.map((warning) => warning.includes(advice)),
       [true],
@@ -34,7 +64,7 @@ for (const [method, given, advice, remaining] of [
     await cache.close();
   });
 
-test('methods that are callbacks of a collection cause no warning', async () => {
+test('methods can be callbacks of a collection', async () => {
   const { cache, warnings } = await watched();
   assert.deepEqual(['a', 'b'].map(cache.has, cache), [true, true]);
   assert.deepEqual(Array.from(['a', 'b'], cache.has, cache), [true, true]);
@@ -44,7 +74,7 @@ test('methods that are callbacks of a collection cause no warning', async () => 
   await cache.close();
 });
 
-test('clear as a listener causes no warning', async () => {
+test('clear can be a listener', async () => {
   const { cache, warnings } = await watched();
   for (const given of [[new Event('reload')], ['SIGHUP', 1], [{ id: 'a' }], [0]])
     Reflect.apply(cache.clear, cache, given);

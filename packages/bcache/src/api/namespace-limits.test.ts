@@ -59,7 +59,7 @@ test('during a deployment, processes with another version do not read the values
   await until('they are gone', () => before!.stats().keys === 0);
 
   const load = async (id: number): Promise<string> => `user ${id}`;
-  const wrapped = [undefined, 1, '2.0'].map((version) => after!.wrap(load, { key: String, version }));
+  const wrapped = [undefined, 1, '2.0'].map((version) => after!.wrap(load, { name: '', key: String, version }));
   for (const one of wrapped) assert.equal(await one(7), 'user 7');
   assert.deepEqual([...after!.keys()].sort(), ['7', 'v1:7', 'v2.0:7']);
   wrapped[1]!.delete(7);

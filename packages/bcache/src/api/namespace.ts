@@ -18,6 +18,7 @@ import { type SureUpdater, type UpdateOptions, type Updater, updateOptionNames }
 import { detachedCopy } from '../value/own-text.js';
 import { AsyncNamespace } from './async-namespace.js';
 import { MemoryNamespace } from './memory-namespace.js';
+import { afterOptionsError } from './mistaken-calls.js';
 import {
   checkIterable,
   type Filled,
@@ -60,7 +61,13 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
    */
   update<T extends V = V>(key: string, updater: SureUpdater<T>, options?: UpdateOptions | Duration): Promise<T>;
   update<T extends V = V>(key: string, updater: Updater<T>, options?: UpdateOptions | Duration): Promise<T | undefined>;
-  async update(key: string, updater: Updater<V>, optionsOrTtl: UpdateOptions | Duration = {}): Promise<V | undefined> {
+  async update(
+    key: string,
+    updater: Updater<V>,
+    optionsOrTtl: UpdateOptions | Duration = {},
+    extra?: unknown,
+  ): Promise<V | undefined> {
+    if (extra !== undefined) throw afterOptionsError('update');
     this.check(key);
     if (typeof updater !== 'function')
       throw new ArgumentError(`updater must be a function that returns the new value, got ${kindOf(updater)}`);
@@ -108,7 +115,13 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     filler: Filler<T>,
     options?: FillOptions | Duration,
   ): Promise<Filled<V, T> | undefined>;
-  getOrSet(key: string, filler: Filler<V>, optionsOrTtl?: FillOptions | Duration): Promise<V | undefined> {
+  getOrSet(
+    key: string,
+    filler: Filler<V>,
+    optionsOrTtl?: FillOptions | Duration,
+    extra?: unknown,
+  ): Promise<V | undefined> {
+    if (extra !== undefined) return Promise.reject(afterOptionsError('getOrSet'));
     // Read the options together and before any call, so that V8 checks the object's shape only once.
     let refreshAhead: number | boolean = this.defaults.refreshAhead;
     let isObserved = false;
@@ -143,7 +156,9 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     keys: Iterable<string>,
     filler: ManyFiller<V>,
     optionsOrTtl?: FillOptions | Duration,
+    extra?: unknown,
   ): Promise<Map<string, V>> {
+    if (extra !== undefined) throw afterOptionsError('getOrSetMany');
     const options = toFillOptions(optionsOrTtl);
     const uniqueKeys = [...new Set(checkIterable('getOrSetMany', 'keys', keys))];
     for (const key of uniqueKeys) this.check(key);
@@ -171,11 +186,11 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
 
   /**
    * Memoizes `load`: returns a function that caches its results. By default, the cache key is built from the function's
-   * name, a hash of its source code, and its arguments. Set `name` to replace the name and hash, or `key` to build the
-   * whole key yourself.
+   * name, a hash of its source code, and its arguments. Set `name` to replace the name and hash, and `key` to replace
+   * the arguments.
    *
-   * You must set `name` or `key` if the function is anonymous, or if two functions have the same source. You must set
-   * `key` if an argument is a function or an object that hides its data.
+   * You must set `name` if you set `key`, if the function is anonymous or bound, or if two functions have the same
+   * source. You must set `key` if an argument is a function or an object that hides its data.
    *
    * To invalidate a result, call `delete` on the returned function with the same arguments.
    */
@@ -189,15 +204,17 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
   ): Wrapped<A, Filled<V, T> | undefined>;
   wrap<A extends readonly unknown[]>(
     load: (...args: A) => V | undefined | Promise<V | undefined>,
-    options?: WrapOptions<A, V | undefined> | Duration,
+    options: WrapOptions<A, V | undefined> | Duration = {},
+    extra?: unknown,
   ): Wrapped<A, V | undefined> {
+    if (extra !== undefined) throw afterOptionsError('wrap');
     const target: WrapTarget<V> = {
       wrapped: this.driver.wrappedIn(this.name),
       getOrSet: (key, filler, fill) => this.getOrSet(key, filler, fill),
       delete: (key) => this.delete(key),
       check: (fill) => void resolveFill(fill, this.defaults, fillOptionNames, 'wrap'),
     };
-    return wrapFunction(target, load, toFillOptions(options) ?? {});
+    return wrapFunction(target, load, toFillOptions(options)!);
   }
 
   /**

@@ -63,7 +63,7 @@ test('an option that is undefined compiles, and means that it is not given', asy
   users.set('k', 1, { ttl: undefined, grace: undefined, tags: undefined });
   assert.equal(await users.getOrSet('l', () => 2, unset), 2);
   assert.equal(await users.update('l', (old = 0) => old + 1, unset), 3);
-  assert.equal(await users.wrap(async () => 4, { ...unset, name: undefined, key: () => 'm' })(), 4);
+  assert.equal(await users.wrap(async () => 4, { ...unset, name: '', key: () => 'm' })(), 4);
   assert.deepEqual([users.ttl('k'), users.ttl('l'), users.ttl('m')], [Infinity, Infinity, Infinity]);
   await cache.ready({ members: undefined, timeout: undefined, signal: undefined });
   await cache.close({ timeout: undefined });

@@ -1,7 +1,7 @@
-import { ArgumentError, type Known, show } from '@dcache/base';
+import { ArgumentError, checkKnownOptions, type Known, show } from '@dcache/base';
 import type { Limits } from '../core/memory/budget.js';
 import { maxSlots } from '../core/memory/slots.js';
-import { checkInteger, checkKnownOptions, checkWellFormed } from './argument.js';
+import { checkInteger, checkWellFormed } from './argument.js';
 import { toBytes } from './duration.js';
 
 /** Limits as passed by the application, before validation. */

@@ -19,8 +19,8 @@ test('functions with the same name have separate keys, and two with the same sou
     };
   assert.equal(await cache.wrap(reader('users'))(1), 'users 1');
   const other = reader('orders');
-  assert.throws(() => cache.wrap(other), { name: 'TypeError', message: /requires the key or name option for 'read'/ });
-  assert.equal(await cache.wrap(other, { key: (id) => `orders:${id}` })(1), 'orders 1');
+  assert.throws(() => cache.wrap(other), { name: 'TypeError', message: /requires the name option for 'read'/ });
+  assert.equal(await cache.wrap(other, { name: '', key: (id) => `orders:${id}` })(1), 'orders 1');
   assert.equal(await cache.namespace<string>('orders').wrap(other)(1), 'orders 1');
 });
 
@@ -89,7 +89,7 @@ test('an argument without a unique text is refused, and the error says where it 
     assert.throws(
       () => serializeArguments('find', [1, argument]),
       (error) =>
-        error instanceof ArgumentError && /key option for 'find': argument 2 is or contains/.test(error.message),
+        error instanceof ArgumentError && /key options for 'find': argument 2 is or contains/.test(error.message),
     );
 });
 
@@ -148,7 +148,7 @@ test('an argument with data that its key would not contain is refused', () => {
   for (const [name, argument] of Object.entries(hidden))
     assert.throws(
       () => serializeArguments('find', [argument]),
-      /wrap requires the key option for 'find': argument 1/,
+      /wrap requires the name and key options for 'find': argument 1/,
       name,
     );
 });

@@ -22,12 +22,15 @@ const sourceHashLength = 10;
  * different function with that identity.
  */
 export function registerFunction(load: LoadFunction, functionsByIdentity: Map<string, LoadFunction>): string {
-  if (load.name === '') throw new ArgumentError('wrap requires the key or name option for an anonymous function');
+  if (load.name === '') throw new ArgumentError('wrap requires the name option for an anonymous function');
+  // All bound functions have the same source, so `users.find` and `orders.find` would look the same.
+  if (load.name.startsWith('bound '))
+    throw new ArgumentError(`wrap requires the name option for a bound function, such as name: 'users.find'`);
   const identity = `${load.name}#${digest(Function.prototype.toString.call(load)).slice(0, sourceHashLength)}`;
   const previousEntry = functionsByIdentity.get(identity);
   if (previousEntry !== undefined && previousEntry !== load)
     throw new ArgumentError(
-      `wrap requires the key or name option for '${load.name}': a function with the same name and source is already wrapped, and the two would share cached values`,
+      `wrap requires the name option for '${load.name}': a function with the same name and source is already wrapped, and the two would share cached values`,
     );
   functionsByIdentity.set(identity, load);
   return identity;
@@ -149,7 +152,7 @@ function registerClass(type: string, prototype: object, classes: Classes): strin
 
 function unsupportedArgumentError({ name, index }: ArgumentContext, problem: string): ArgumentError {
   return new ArgumentError(
-    `wrap requires the key option for '${name}': argument ${index + 1} is or contains ${problem}, which cannot be part of a unique key`,
+    `wrap requires the name and key options for '${name}': argument ${index + 1} is or contains ${problem}, which cannot be part of a unique key`,
   );
 }
 

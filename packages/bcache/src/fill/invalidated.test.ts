@@ -34,7 +34,7 @@ const reads: Readonly<Record<string, Get>> = {
   getOrSet: (cache, { read }) => cache.getOrSet('key', read, tagged),
   'getOrSet with tags of the filler': (cache, { read }) =>
     cache.getOrSet('key', (_, { setTags }) => read().finally(() => setTags(['tag']))),
-  wrap: (cache, { read }) => cache.wrap(read, { key: () => 'key', tags: () => ['tag'] })(),
+  wrap: (cache, { read }) => cache.wrap(read, { name: '', key: () => 'key', tags: () => ['tag'] })(),
   getOrSetMany: async (cache, { read }) =>
     (await cache.getOrSetMany(['key', 'other'], async () => [['key', await read()]], tagged)).get('key'),
 };

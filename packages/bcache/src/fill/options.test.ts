@@ -11,7 +11,7 @@ type Call = (load: () => unknown, options: FillOptions) => Promise<unknown>;
 const methods: Record<string, (cache: Cache) => Call> = {
   getOrSet: (cache) => (load, options) => cache.getOrSet('k', load, options),
   getWithFiller: (cache) => (load, options) => cache.getWithFiller('k', load, options),
-  wrap: (cache) => (load, options) => cache.wrap(load, { ...options, key: () => 'k' })(),
+  wrap: (cache) => (load, options) => cache.wrap(load, { ...options, name: '', key: () => 'k' })(),
   getOrSetMany: (cache) => async (load, options) =>
     (await cache.getOrSetMany(['k'], async () => new Map([['k', await load()]]), options)).get('k'),
 };

@@ -65,7 +65,7 @@ test('batches and wrapped functions report the outcome of each key, and a failur
   const seen: string[] = [];
   const onOutcome = (outcome: string, key: string): void => void seen.push(`${key} ${outcome}`);
   await cache.set('a', 'x').getOrSetMany(['a', 'b'], (keys) => keys.map((key) => [key, 'y']), { onOutcome });
-  const wrapped = cache.wrap(async (key: string) => key, { key: String });
+  const wrapped = cache.wrap(async (key: string) => key, { name: '', key: String });
   for (let i = 0; i < 2; i++) await wrapped.with({ onOutcome })('c');
   await wrapped('d');
   await assert.rejects(cache.getOrSet('e', () => Promise.reject(new Error('down')), { onOutcome }));

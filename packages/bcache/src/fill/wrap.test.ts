@@ -59,7 +59,7 @@ test('wrap: delete takes the arguments of a call and deletes its result on all n
   await onA(2);
   while (a.has('user:[1]')) await new Promise(setImmediate);
   assert.deepEqual([...a.keys()], ['user:[2]']);
-  const byKey = a.namespace<User>('n').wrap(find, { key: (id) => `u${id}` });
+  const byKey = a.namespace<User>('n').wrap(find, { name: '', key: (id) => `u${id}` });
   await byKey(7);
   assert.equal(byKey.delete(7), true);
   await Promise.all([a.close(), b.close()]);
@@ -76,10 +76,7 @@ test('wrap: a name replaces the name and the source, so that builds of a minifie
   await cache.wrap(one, { name: 'by-key', key: (id) => `${id}` })(1);
   assert.equal(cache.get('by-key:1'), 'user 1');
   // Without both, a function without a name is refused with the remedy.
-  assert.throws(
-    () => cache.wrap(async (id: number) => `${id}`),
-    /requires the key or name option for an anonymous function/,
-  );
+  assert.throws(() => cache.wrap(async (id: number) => `${id}`), /requires the name option for an anonymous function/);
   assert.throws(() => cache.wrap(one, { name: '' }), { code: 'bad-argument', message: /name must be a string/ });
   assert.throws(() => cache.wrap(one, { name: 'x', tags: 'a' as never }), { code: 'bad-argument', message: /tags/ });
   await cache.close();
@@ -91,15 +88,38 @@ test('wrap: in a cache without a type, the result has the type of the function',
   assert.equal((await user(5, 'c')).team.length, 1);
   const maybe = cache.wrap((id: number): string | undefined => (id > 0 ? 'x' : undefined), { name: 'maybe' });
   assert.deepEqual([(await maybe(1))?.length, await maybe(0)], [1, undefined]);
-  const fewer = cache.wrap(async (id: number, _trace: string) => id, { key: (id) => `f${id}`, tags: () => ['f'] });
+  const fewer = cache.wrap(async (id: number, _trace: string) => id, {
+    name: '',
+    key: (id) => `f${id}`,
+    tags: () => ['f'],
+  });
   assert.equal(await fewer(4, 'x'), 4);
-  const none = cache.wrap(async (id: number) => id, { key: () => 'all', ttl: (id: number) => id * 1_000 });
+  const none = cache.wrap(async (id: number) => id, { name: '', key: () => 'all', ttl: (id: number) => id * 1_000 });
   assert.equal(await none(4), 4);
-  const typed = cache.wrap(async (id: number, _trace?: string) => id, { key: (id: number) => `t${id}` });
+  const typed = cache.wrap(async (id: number, _trace?: string) => id, { name: '', key: (id: number) => `t${id}` });
   assert.equal(await typed(4, 'x'), 4);
   const explicit: (id: number) => Promise<unknown> = cache.wrap<[number]>(async (id) => id, { name: 'explicit' });
   assert.equal(await explicit(3), 3);
   // @ts-expect-error The arguments are those of the function.
   await assert.rejects(async () => user('1', Symbol('x')), { code: 'bad-argument' });
   await cache.close();
+});
+
+test('key requires a name, so that two functions with equal keys keep their own results', async () => {
+  await using cache = await createCache();
+  const key = (id: number): string => `${id}`;
+  const profile = async (_id: number) => 'profile';
+  const payment = async (_id: number) => 'payment';
+  assert.throws(() => cache.wrap(profile, { key }), /requires the name option together with key.*or to '' to keep/);
+  assert.equal(await cache.wrap(payment, { name: 'payment', key })(7), 'payment');
+  assert.equal(await cache.wrap(profile, { name: '', key })(7), 'profile');
+  assert.deepEqual([...cache.keys()].sort(), ['7', 'payment:7']);
+  assert.throws(() => cache.wrap(profile, { name: '' }), /name must be a string of 1 to/);
+});
+
+test('a bound function requires a name, because its source does not identify it', async () => {
+  await using cache = await createCache();
+  const users = { find: async (id: number) => `user ${id}` };
+  assert.throws(() => cache.wrap(users.find.bind(users)), /requires the name option for a bound function/);
+  assert.equal(await cache.wrap(users.find.bind(users), { name: 'users.find' })(1), 'user 1');
 });

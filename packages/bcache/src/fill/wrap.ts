@@ -1,5 +1,5 @@
-import { ArgumentError, type Known, show } from '@dcache/base';
-import { checkKnownOptions, checkWellFormed, showRedacted } from '../arguments/argument.js';
+import { ArgumentError, checkKnownOptions, type Known, show } from '@dcache/base';
+import { checkWellFormed, showRedacted } from '../arguments/argument.js';
 import type { Duration } from '../arguments/duration.js';
 import { versionSuffix } from '../arguments/version-mark.js';
 import { type Classes, type LoadFunction, registerFunction, serializeArguments } from './identity.js';
@@ -22,7 +22,8 @@ export interface WrapOptions<A extends readonly unknown[], V> extends Omit<FillO
   readonly tags?: (readonly string[] | ((result: V, ...args: A) => readonly string[] | undefined)) | undefined;
   /**
    * Key prefix to use instead of the function's name and source. Set it if your code is minified or if different builds
-   * should share results. Functions with the same `name` share their results.
+   * should share results. Functions with the same `name` share their results. Required with `key`, where `''` means no
+   * prefix.
    */
   readonly name?: string | undefined;
   /**
@@ -30,7 +31,7 @@ export interface WrapOptions<A extends readonly unknown[], V> extends Omit<FillO
    * not read each other's results during a deployment. Default none.
    */
   readonly version?: number | string | undefined;
-  /** Builds the cache key from the arguments. */
+  /** Builds the part of the cache key that follows `name` from the arguments. */
   readonly key?: ((...args: A) => string) | undefined;
 }
 
@@ -105,8 +106,8 @@ export function wrapFunction<A extends readonly unknown[], V>(
 }
 
 /**
- * Validates the `name` and `key` options, and returns the function that maps arguments to a cache key. If neither is
- * set, registers `load` in `wrapped` to derive a key prefix from its name and source.
+ * Validates the `name` and `key` options, and returns the function that maps arguments to a cache key. Without a
+ * name, registers `load` in `wrapped` to derive a key prefix from its name and source.
  */
 function createKeyBuilder<A extends readonly unknown[]>(
   wrapped: Map<string, LoadFunction>,
@@ -116,12 +117,17 @@ function createKeyBuilder<A extends readonly unknown[]>(
 ): (...args: A) => string {
   if (key !== undefined && typeof key !== 'function')
     throw new ArgumentError(`key must be a function that maps the arguments to a key, got ${showRedacted(key)}`);
+  if (key !== undefined && name === undefined)
+    throw new ArgumentError(
+      "wrap requires the name option together with key, because functions with equal keys would share their results. Set name to a prefix for this function, or to '' to keep the keys exactly as key returns them",
+    );
+  if (key !== undefined && name === '') return key;
   if (name !== undefined) {
     if (typeof name !== 'string' || name === '' || name.length > maxNameLength)
       throw new ArgumentError(`name must be a string of 1 to ${maxNameLength} characters, got ${show(name)}`);
     checkWellFormed('name', name);
   }
-  if (key !== undefined) return name === undefined ? key : (...args) => `${name}:${key(...args)}`;
+  if (key !== undefined) return (...args) => `${name}:${key(...args)}`;
   const identity = name ?? registerFunction(load, wrapped);
   const classes: Classes = new Map();
   return (...args) => `${identity}:${serializeArguments(name ?? load.name, args, classes)}`;

@@ -1,7 +1,7 @@
 import { createSecureContext } from 'node:tls';
-import { ArgumentError, type Known, show } from '@dcache/base';
+import { ArgumentError, checkKnownOptions, type Known, show } from '@dcache/base';
 import { Keyring } from '@dcache/serf';
-import { checkInteger, checkKnownOptions, checkWellFormed } from '../arguments/argument.js';
+import { checkInteger, checkWellFormed } from '../arguments/argument.js';
 import { readHostPort } from './endpoint.js';
 import type { TlsMaterial } from './listener.js';
 import { expandRange, parseListen } from './port-range.js';

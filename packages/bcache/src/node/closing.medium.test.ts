@@ -33,7 +33,7 @@ const fills = (cache: Namespace<number>): Readonly<Record<string, () => Promise<
   'getOrSet with refreshAhead': () => cache.getOrSet('k', () => assert.fail('a filler ran'), { refreshAhead: true }),
   getOrSetMany: () => cache.getOrSetMany(['k'], () => assert.fail('a filler ran')),
   getWithFiller: () => cache.getWithFiller('none', () => assert.fail('a filler ran'), '1m'),
-  wrap: () => cache.wrap(() => assert.fail('a filler ran'), { key: () => 'k' })(),
+  wrap: () => cache.wrap(() => assert.fail('a filler ran'), { name: '', key: () => 'k' })(),
 });
 
 /** Checks that all reads and writes throw `closed`, and that the other methods work. */

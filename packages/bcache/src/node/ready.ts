@@ -1,5 +1,5 @@
-import { ArgumentError, type Clock, type Known, show, untilAborted } from '@dcache/base';
-import { checkInteger, checkKnownOptions } from '../arguments/argument.js';
+import { ArgumentError, type Clock, checkKnownOptions, type Known, show, untilAborted } from '@dcache/base';
+import { checkInteger } from '../arguments/argument.js';
 import { type Duration, toTimerMs } from '../arguments/duration.js';
 import { CacheError } from '../errors.js';
 import { checkSignal } from '../fill/options.js';

@@ -1,6 +1,7 @@
 import type { Known } from '@dcache/base';
+import { checkKnownOptions } from '@dcache/base';
 import type { Namespace } from '../api/namespace.js';
-import { checkInteger, checkKnownOptions } from '../arguments/argument.js';
+import { checkInteger } from '../arguments/argument.js';
 import { type Duration, toTimerMs } from '../arguments/duration.js';
 import { RateCounters } from './counters.js';
 

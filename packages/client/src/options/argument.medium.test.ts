@@ -106,7 +106,7 @@ test('an unknown option is refused, with a list of the valid ones', async () => 
   await refused(client.set('k', 'x', { timeout: 5 }), /did you mean timeoutMs/);
   await refused(
     client.getEntry('k', { nonsense: 1 }),
-    /^getEntry has no option "nonsense"; valid options are .*level$/,
+    /^getEntry has no option "nonsense"; valid options are .*level; correct or remove it$/,
   );
   await refused(client.getMany(['k'], { ttlMs: 5 }), /^getMany has no option "ttlMs"/);
   await refused(client.setMany([{ key: 'k', value: 'x', ex: 5 }]), /^entries\[0\] has no option "ex"; .*ttlMs/);

@@ -1,5 +1,5 @@
 import { types } from 'node:util';
-import { ArgumentError, show, unknownOption, utf8 } from '@dcache/base';
+import { ArgumentError, checkKnownOptions, show, utf8 } from '@dcache/base';
 import { maxManyKeys, ReadLevel } from '@dcache/protocol';
 
 /** A key or a value. Strings are encoded as UTF-8. */
@@ -15,15 +15,9 @@ export const maxTimeoutMs = 86_400_000;
 /** Maps commonly mistaken option names, such as those from other libraries or the CLI, to the correct names. */
 const aliases: Readonly<Record<string, string>> = { consistency: 'level', adress: 'address', revision: 'ifRevision' };
 
-/**
- * Throws unless `options` is an object whose properties are all in `allowedOptions`, so that a typo is not silently
- * ignored. `subject` identifies the call in the error message, such as `set` or `new Client`.
- */
+/** Calls `checkKnownOptions` with the client's aliases. */
 export function checkKnown(subject: string, options: unknown, allowedOptions: Readonly<Record<string, true>>): void {
-  if (options === null || typeof options !== 'object' || Array.isArray(options))
-    throw new ArgumentError(`options for ${subject} must be an object, got ${show(options)}`);
-  const fault = unknownOption(subject, options, allowedOptions, aliases);
-  if (fault !== undefined) throw new ArgumentError(fault);
+  checkKnownOptions(options, allowedOptions, subject, aliases);
 }
 
 /** Validates the options that all calls share. `allowedOptions` lists every option allowed for this call. */

@@ -1,5 +1,5 @@
 import type { MessagePort } from 'node:worker_threads';
-import type { Clock, Logger } from '@dcache/base';
+import type { Clock, Known, Logger } from '@dcache/base';
 import type { EvictionPolicy } from '@dcache/store';
 import type { BackupHooks } from '../backup/hooks.js';
 import type { LocalPassword } from '../settings/options.js';
@@ -83,6 +83,31 @@ export interface ServerContext {
   /** Called after a client has asked the node to leave the cluster, and the node has left and stopped. */
   readonly onLeft?: () => void;
 }
+
+export const contextNames: Known<ServerContext> = {
+  logger: true,
+  logsRequests: true,
+  droppedLogLines: true,
+  clock: true,
+  onFatal: true,
+  onDataLost: true,
+  yieldsToOlderCluster: true,
+  token: true,
+  otherTokens: true,
+  password: true,
+  onUnauthenticated: true,
+  otherKeys: true,
+  isForOneBoot: true,
+  defaultEviction: true,
+  followsOptions: true,
+  backup: true,
+  application: true,
+  loadsOnDemand: true,
+  hidesAddresses: true,
+  refusesPlainClients: true,
+  namesFlags: true,
+  onLeft: true,
+};
 
 /** Throws an uncaught exception to end the process. Otherwise, a node that cannot continue would appear alive. */
 export function throwFatal(error: Error): void {

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { withStartCode } from '@dcache/base';
+import { checkKnownOptions, withStartCode } from '@dcache/base';
 import type {
   Command,
   CommandHandler,
@@ -10,7 +10,7 @@ import type {
   ServerInfo,
 } from '@dcache/protocol/commands';
 import type { NodeContext } from '../context/node-context.js';
-import type { ServerContext } from '../context/server-context.js';
+import { contextNames, type ServerContext } from '../context/server-context.js';
 import { createNodeContext } from '../lifecycle/lifecycle.js';
 import type { Overview } from '../observe/overview.js';
 import type { ServerStatus } from '../observe/status.js';
@@ -34,6 +34,7 @@ export class Server implements CommandHandler {
 
   /** Creates a server without opening any ports or connections. Throws a `TypeError` if an option is invalid. */
   constructor(options: WrittenOptions, context: ServerContext = {}) {
+    checkKnownOptions(context, contextNames, 'the context of new Server');
     this.#context = context;
     try {
       this.#nodeContext = buildContextFromOptions(options, context);

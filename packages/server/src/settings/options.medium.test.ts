@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { hostname } from 'node:os';
 import { test } from 'node:test';
 import { hostLimits, parseAddress } from '@dcache/base';
-import { checkOptionNames } from './effective.js';
 import { resolveOptions, type ServerOptions } from './options.js';
 import { parseBytes, parseDurationOption } from './values.js';
 
@@ -70,18 +69,6 @@ test('an option out of its range is an error that names it, its value and what i
   ];
   for (const [options, message] of wrong)
     assert.throws(() => resolveOptions({ http: true, ...options }), { name: 'TypeError', message });
-});
-
-test('an unknown option causes a warning that lists the known ones', (context) => {
-  const warned = context.mock.method(process, 'emitWarning', () => {});
-  const options = { http: true, rpcport: 9300 };
-  checkOptionNames(options);
-  checkOptionNames({ http: true, rpcPort: 9300 });
-  assert.equal(warned.mock.callCount(), 1);
-  assert.match(
-    String(warned.mock.calls[0]!.arguments[0]),
-    /^new Server has no option "rpcport" and ignores it; valid options are addr, .*rpcPort/,
-  );
 });
 
 test('sizes are read with and without a unit, which is a power of 1,024; anything else is refused', () => {

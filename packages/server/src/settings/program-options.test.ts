@@ -39,3 +39,9 @@ test('nodes in memory that join from one host get different ids', () => {
   assert.equal(idOf('10.0.0.2:9000'), undefined);
   assert.equal(idOf('127.0.0.1:9001', false), undefined);
 });
+
+test('new Server rejects an unknown option, an unknown name in its context, and options that are not an object', () => {
+  assert.throws(() => new Server({ resp: true, rpcport: 1 } as never), /no option "rpcport".*did you mean rpcPort/);
+  assert.throws(() => new Server({ resp: true }, { tokn: 'secret' } as never), /context of new Server has no option/);
+  assert.throws(() => new Server(6379 as never), /options for new Server must be an object, got 6379/);
+});

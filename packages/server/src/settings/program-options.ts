@@ -1,7 +1,7 @@
 import { hostname } from 'node:os';
-import { isLoopback, parseAddress, settingName, show } from '@dcache/base';
+import { checkKnownOptions, isLoopback, parseAddress, settingName, show } from '@dcache/base';
 import type { ServerOptions } from './options.js';
-import { optionName, settingNamed, settings } from './settings.js';
+import { optionName, serverSettings, settingNamed, settings } from './settings.js';
 import { readStoredName } from './stored-name.js';
 import { defaultAddr, defaultDataDir } from './table.js';
 import { parseSetting } from './values.js';
@@ -21,6 +21,8 @@ export type WrittenOptions = {
  * unsuitable. Throws a `TypeError` that names the flag.
  */
 export function parseProgramOptions(rawOptions: WrittenOptions): ServerOptions {
+  const optionNames = Object.fromEntries(serverSettings.map((setting) => [optionName(setting), true as const]));
+  checkKnownOptions(rawOptions, optionNames, 'new Server');
   const parsed: Record<string, unknown> = { ...rawOptions };
   for (const setting of settings) {
     const value = parsed[optionName(setting)];

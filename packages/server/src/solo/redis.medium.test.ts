@@ -281,3 +281,11 @@ test('redis.acl_check_cmd permits no writes to a script that may not write', asy
   assert.deepEqual(await client.eval(script, 0), ['true', 'true']);
   assert.deepEqual(await client.eval_ro(script, 0), ['false', 'true']);
 });
+
+test('an unknown option, or a port in place of the options, is rejected', async () => {
+  await assert.rejects(startRedis({ maxbytes: 1 } as never), /startRedis has no option "maxbytes"/);
+  await assert.rejects(startRedis(6379 as never), /options for startRedis must be an object, got 6379/);
+  await using redis = await startRedis();
+  assert.throws(() => redis.fail('OOM', { times: 3 } as never), /has no option "times"/);
+  assert.throws(() => redis.disconnect('GET' as never), /must be an object/);
+});

@@ -1,12 +1,12 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import {
   ArgumentError,
+  checkKnownOptions,
   formatAddress,
   isLoopback,
   type Known,
   missingUnitWarning,
   StartError,
-  warnOfUnknownOptions,
 } from '@dcache/base';
 import type { Authorize } from '@dcache/protocol/commands';
 import { DcacheError, defaultLimits, parseDuration, type ServerInfo } from '@dcache/protocol/commands';
@@ -117,7 +117,7 @@ class SoloRedis implements TestRedis {
   }
 
   #injectFault(fault: CommandFault, options: FaultOptions = {}): void {
-    warnOfUnknownOptions('a startRedis fault', options, { count: true, command: true });
+    checkKnownOptions(options, { count: true, command: true }, 'a startRedis fault');
     const { count = 1, command } = options;
     if (!Number.isSafeInteger(count) || count < 1)
       throw new ArgumentError(`count must be a positive integer, got ${count}`);
@@ -233,7 +233,7 @@ class SoloNode implements RedisNode {
  */
 export async function startRedis(options: RedisOptions = {}): Promise<TestRedis> {
   checkRuntime();
-  warnOfUnknownOptions('startRedis', options, knownOptions);
+  checkKnownOptions(options, knownOptions, 'startRedis');
   const { host = '127.0.0.1', port = 0, password, maxBytes, nodes: nodeCount = 1, keepsAlive = false } = options;
   checkOptions(options, host, nodeCount);
   const clock = new MovingClock();

@@ -84,7 +84,7 @@ class FillStory {
     };
     const cache = this.#caches[index]!;
     if (this.#random.below(2) === 0) return cache.getOrSet(row, load, { tags: [row] });
-    const setsTags = cache.wrap(load, { key: () => row, tags: () => [row] });
+    const setsTags = cache.wrap(load, { name: '', key: () => row, tags: () => [row] });
     return setsTags();
   }
 
