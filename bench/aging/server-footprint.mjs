@@ -20,7 +20,7 @@ const starters = {
   dcache(bench, { lib, leader, isLimited, isDurable }) {
     const flags = ({ name }) => [
       '--resp',
-      ...(isLimited ? ['--max-bytes', String(limitBytes)] : []),
+      ...(isLimited ? ['--max-bytes', String(limitBytes), '--eviction', 'sieve'] : []),
       ...(isDurable ? ['--in-memory=false', '--data-dir', join(bench.folder, name)] : []),
     ];
     return bench.node(`node${pick(1e9)}`, leader, flags, [], join(lib, 'dcache-bin.js'));

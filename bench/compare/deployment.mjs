@@ -44,7 +44,7 @@ async function startInstances(bench, scenario, lib, host) {
 
 async function startServers(bench, scenario, lib, host) {
   const flags = ({ name, serf }) => [
-    ...['--resp', '--insecure', '--max-bytes', String(memoryLimitOf(scenario))],
+    ...['--resp', '--insecure', '--eviction', 'sieve', '--max-bytes', String(memoryLimitOf(scenario))],
     ...['--addr', `0.0.0.0:${serf}`, '--advertise', `${host}:${serf}`],
     ...(scenario.storage === 'disk' ? ['--in-memory=false', '--data-dir', join(bench.folder, name)] : []),
   ];

@@ -46,6 +46,8 @@ configs:
       resp = true
       in-memory = false
       data-dir = "/data"
+      # At the memory limit, "none" rejects writes. For a cache, "s3fifo" evicts keys instead.
+      eviction = "none"
       auth-token-file = "/etc/dcache/tokens"
 
 volumes: { node1: {}, node2: {}, node3: {} }

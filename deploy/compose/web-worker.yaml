@@ -10,6 +10,7 @@ services:
       - node_modules/.bin/dcache
       - run
       - --data-dir=/data
+      - --eviction=none
       - --host=0.0.0.0
       - --port=6379
       - --tls-names=web

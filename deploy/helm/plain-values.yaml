@@ -1,5 +1,5 @@
 # With these values, the chart is deploy/kubernetes/dcache.yaml. `npm run manifests` writes that file.
-eviction: ''
+eviction: none
 applyMaxBytes: false
 standardLabels: false
 auth:

@@ -116,7 +116,7 @@ spec:
                 --http --grpc --resp --redis-port 6379 --join dcache-peers:9000 --bootstrap-expect 3 \
                 --in-memory=false --data-dir /data --max-connections 10000 \
                 --stop-wait 3600s --remove-failed-after 720h \
-                --max-bytes 1gb --auth-token-file /etc/dcache/tokens
+                --max-bytes 1gb --eviction none --auth-token-file /etc/dcache/tokens
           env:
             - name: POD_NAME
               valueFrom:

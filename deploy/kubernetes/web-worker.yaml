@@ -66,6 +66,7 @@ spec:
             - node_modules/.bin/dcache
             - run
             - --data-dir=/data
+            - --eviction=none
             - --host=0.0.0.0
             - --port=6379
             - --tls-names=web-redis

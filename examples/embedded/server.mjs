@@ -15,6 +15,7 @@ const { PORT = '3000', DATA_DIR, BACKUP, LISTEN, PEERS, SECRET } = process.env;
 const redis = await embedRedis({
   dataDir: DATA_DIR,
   backup: BACKUP,
+  eviction: 'none', // never drop a session or a job
   listen: LISTEN,
   peers: PEERS,
   expect: PEERS ? 3 : undefined,

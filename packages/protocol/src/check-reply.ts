@@ -28,7 +28,7 @@ export function checkReply(reply: Reply): number {
     case ReplyType.full:
       throw new DcacheError(
         'full',
-        'the cache is full and its eviction policy cannot evict any more keys; delete keys, or raise the limit with CONFIG SET maxmemory',
+        `the cache is full and its eviction policy cannot evict any more keys; delete keys, or raise the limit with CONFIG SET maxmemory. ${evictionAdvice()}`,
       );
     case ReplyType.tooLarge:
       throw new DcacheError(
@@ -60,4 +60,9 @@ export function checkReply(reply: Reply): number {
     default:
       throw new DcacheError('internal', `unknown reply type ${reply.type as number}`);
   }
+}
+
+/** Tells a client whose write did not fit how to make the cluster evict keys instead. */
+export function evictionAdvice(): string {
+  return `If any key may be evicted, choose a policy: CONFIG SET maxmemory-policy allkeys-lru, or ${settingName('eviction')} s3fifo for a new cluster`;
 }

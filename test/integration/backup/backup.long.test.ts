@@ -25,6 +25,8 @@ async function assertHas({ redis }: BackedNode, acknowledged: readonly string[])
 test('a new node has the data, times, functions and limits of one that has stopped, and an idle one uploads nothing', async (t) => {
   const site = await Site.open(t);
   const old = await site.start('old', { maxBytes: '3gb', backupIntervalMs: 3_600_000 });
+  assert.deepEqual(await old.redis.config('GET', 'eviction'), ['eviction', 'none']);
+  await old.redis.config('SET', 'eviction', 'sieve');
   await old.redis.set('lasting', 'v', 'EX', 1_000);
   await old.redis.xadd('stream', '1-1', 'f', 'v');
   await old.redis.call('FUNCTION', 'LOAD', "#!lua name=lib\nredis.register_function('f', function() return 7 end)");
@@ -35,6 +37,7 @@ test('a new node has the data, times, functions and limits of one that has stopp
   assert.ok((await next.redis.ttl('lasting')) > 800);
   assert.deepEqual([await next.redis.xlen('stream'), await next.redis.call('FCALL', 'f', 0)], [1, 7]);
   assert.deepEqual(await next.redis.config('GET', 'maxmemory'), ['maxmemory', `${3 * 2 ** 30}`]);
+  assert.deepEqual(await next.redis.config('GET', 'eviction'), ['eviction', 'sieve']);
   await next.saved();
   await eventually('it only looks for a successor', () =>
     site.s3.calls.slice(-10).every(({ method }) => method === 'GET'),

@@ -2,13 +2,33 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client } from '@dcache/client';
-import { eventually, noThreads, onlyInFullRun } from '@dcache/testing';
+import { eventually, noThreads, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { Batches } from '../support/batches.js';
 import { Cluster, http, ofCluster } from '../support/harness.js';
 import { Sessions } from '../support/sessions.js';
 
 const value = 'x'.repeat(50_000);
+
+test('a new cluster with a disk evicts nothing, and its errors explain how to choose a policy', async (t) => {
+  const flags = ['--resp', '--max-bytes', '1mb', '--in-memory=false', '--data-dir', temporaryDirectory('eviction')];
+  const cluster = await Cluster.start(1, flags);
+  const node = cluster.nodes[0]!;
+  const client = new Redis({ port: node.rpcPort });
+  t.after(async () => {
+    client.disconnect();
+    await cluster.destroy();
+  });
+  await client.rpush('queue', 'job');
+  const advice = /CONFIG SET maxmemory-policy allkeys-lru, or --eviction s3fifo/;
+  await assert.rejects(async () => {
+    for (let at = 0; at < 30; at++) await client.set(`page ${at}`, value, 'EX', 600);
+  }, advice);
+  assert.match((await node.set('page', value)).text, advice);
+  assert.equal(await client.llen('queue'), 1);
+  await client.config('SET', 'maxmemory-policy', 'allkeys-lru');
+  assert.equal(await client.set('page', value), 'OK');
+});
 
 test(
   'after a change of the policy, all nodes evict only keys with a TTL, and no queue is lost',

@@ -236,7 +236,7 @@ async function startOnSmallDisk(t: TestContext, more: readonly string[]) {
 }
 
 test('a single node refuses growth while a snapshot fits, and deletes even on a full volume', { skip }, async (t) => {
-  const { path, node, client } = await startOnSmallDisk(t, ['--max-bytes', '1gb', '--eviction', 'none']);
+  const { path, node, client } = await startOnSmallDisk(t, ['--max-bytes', '1gb']);
   const value = 'x'.repeat(50_000);
   await assert.rejects(async () => {
     for (let id = 0; id < 1_000; id++) await client.set(`blob:${id}`, value);
@@ -272,7 +272,7 @@ test('the warning about the memory limit names the volume if that has lowered th
 test('a cache whose limit exceeds its volume evicts, also after other files have grown', {
   skip: onlyInFullRun || skip,
 }, async (t) => {
-  const { path, node, client } = await startOnSmallDisk(t, ['--max-bytes', '1gb']);
+  const { path, node, client } = await startOnSmallDisk(t, ['--max-bytes', '1gb', '--eviction', 's3fifo']);
   await eventually('it warns', () => /instead of 1024 MiB, because the data volume/.test(node.output));
   const value = 'x'.repeat(smallBytes / 400);
   for (let id = 0; id < 600; id++) {

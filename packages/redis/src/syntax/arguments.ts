@@ -1,5 +1,5 @@
 import { fromShortAscii } from '@dcache/base';
-import { DcacheError, parseInteger, type Reply, ReplyType, RespError } from '@dcache/protocol/commands';
+import { DcacheError, evictionAdvice, parseInteger, type Reply, ReplyType, RespError } from '@dcache/protocol/commands';
 import { toError } from './errors.js';
 
 export const syntaxError = (): RespError => new RespError('ERR syntax error');
@@ -57,7 +57,8 @@ const NumberFault = { overflow: 1, nanScore: 2, invalidSortWeight: 3 } as const;
 
 /** Throws the matching Redis error if a write was rejected. */
 export function throwIfRejected(reply: Reply): void {
-  if (reply.type === ReplyType.full) throw new RespError("OOM command not allowed when used memory > 'maxmemory'.");
+  if (reply.type === ReplyType.full)
+    throw new RespError(`OOM command not allowed when used memory > 'maxmemory'. ${evictionAdvice()}`);
   if (reply.type === ReplyType.tooLarge)
     throw new RespError('ERR string exceeds maximum allowed size (proto-max-bulk-len)');
   if (reply.type === ReplyType.sessionExpired)

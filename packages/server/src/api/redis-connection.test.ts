@@ -206,7 +206,10 @@ test('a SET that the log refuses gets the error of Redis', async () => {
   await one.answer();
   await one.tell(setCommand('y'));
   await one.answer();
-  assert.equal(one.said, "-OOM command not allowed when used memory > 'maxmemory'.\r\n+OK\r\n");
+  assert.match(
+    one.said,
+    /^-OOM command not allowed when used memory > 'maxmemory'\. .*--eviction s3fifo.*\r\n\+OK\r\n$/,
+  );
 });
 
 test('a client that ends its side after a SET receives the reply, and then the end', async () => {

@@ -208,8 +208,9 @@ function completionSpec(): CompletedCommand {
 }
 
 /** Formats a setting's default for the help. */
-export function shownDefault({ kind, byDefault, byDefaultOnDisk, otherwise }: Setting): string {
+export function shownDefault({ kind, byDefault, byDefaultOnDisk, byDefaultIfKept, otherwise }: Setting): string {
   if (kind === 'boolean' && otherwise) return otherwise;
+  if (byDefaultIfKept) return `${byDefault}; ${byDefaultIfKept} on disk or with a backup`;
   return byDefaultOnDisk ? `${byDefault} in memory, ${byDefaultOnDisk} on disk` : byDefault || otherwise || 'none';
 }
 

@@ -104,6 +104,9 @@ test('dcache config prints defaults that depend on another setting, and explains
   assert.match(await printed(), /^remove-failed-after = 30s +# default$/m);
   for (const onDisk of ['--in-memory=false', '--no-in-memory'])
     assert.match(await printed(onDisk), /^remove-failed-after = 10m +# default$/m);
+  assert.match(await printed('--data-dir', 'data'), /^eviction = s3fifo +# default$/m);
+  for (const kept of ['--in-memory=false', '--backup=file:///backup'])
+    assert.match(await printed(kept), /^eviction = none +# default$/m);
   assert.match(await printed('--in-memory=false', '--remove-failed-after', '1h'), /^remove-failed-after = 1h +# flag/m);
   const lines = (await printed()).split('\n').filter((line) => / = +#/.test(line));
   assert.ok(lines.length > 8);

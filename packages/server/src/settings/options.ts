@@ -99,7 +99,7 @@ function withDefaults(options: ServerOptions): FilledOptions {
   const filledOptions: Record<string, unknown> = {};
   for (const setting of serverSettings) {
     const option = optionName(setting);
-    const byDefault = defaultOf(setting, options.inMemory ?? true);
+    const byDefault = defaultOf(setting, { inMemory: options.inMemory ?? true, hasBackup: Boolean(options.backup) });
     const suppliedValue = options[option as keyof ServerOptions];
     const value = byDefault === undefined ? suppliedValue : (suppliedValue ?? parseSetting(setting, byDefault));
     // Scripts pass an unset variable as an empty string.

@@ -61,7 +61,10 @@ export interface ServerOptions {
    * Default 1 GiB, capped at a quarter of the machine's or container's memory.
    */
   readonly maxBytes?: number;
-  /** Eviction policy, set by the node that bootstraps the cluster. Default `s3fifo`; `sieve` is an alias. */
+  /**
+   * Eviction policy, set by the node that bootstraps the cluster. Default `none` with `inMemory: false` or a `backup`,
+   * and otherwise `s3fifo`, for which `sieve` is an alias.
+   */
   readonly eviction?: EvictionPolicy;
   /**
    * What an in-memory cluster does when a majority of its voters restart without data. `renew` continues from the

@@ -17,8 +17,12 @@ export const settings: readonly Setting[] = Object.entries(table).flatMap(([grou
 export const serverSettings: readonly Setting[] = settings.filter(({ name }) => !name.startsWith('log-'));
 
 /** The default of a setting in its written form, if it has one. */
-export function defaultOf({ byDefault, byDefaultOnDisk = byDefault }: Setting, inMemory: boolean): string | undefined {
-  return inMemory ? byDefault : byDefaultOnDisk;
+export function defaultOf(
+  { byDefault, byDefaultOnDisk, byDefaultIfKept }: Setting,
+  { inMemory, hasBackup }: { readonly inMemory: boolean; readonly hasBackup: boolean },
+): string | undefined {
+  if (!inMemory) return byDefaultOnDisk ?? byDefaultIfKept ?? byDefault;
+  return hasBackup ? (byDefaultIfKept ?? byDefault) : byDefault;
 }
 
 /** Returns a setting's option name, such as `rpcPort` for `rpc-port`. Duration options get the suffix `Ms`. */
