@@ -36,7 +36,7 @@ auth:
   enabled: true
   # At least 16 characters, of which the first is not #. Default: a random one, which stays when the release is upgraded.
   password: ''
-  # More lines for the file of tokens, such as the old password while clients get a new one.
+  # More lines for the file of tokens, such as `name=old role=admin PASSWORD` while clients get a new password.
   extraTokens: []
   # A secret of your own with the keys `serf-key` and `tokens`, and `metrics-token` for the PodMonitor.
   existingSecret: ''

@@ -203,7 +203,7 @@ test('the Kubernetes manifests are consistent, and start dcache with valid flags
     mode: 0o755,
   });
   const tokens = join(folder, 'tokens');
-  writeFileSync(tokens, 'a-token-of-sixteen\n');
+  writeFileSync(tokens, 'a-token-of-16-letters\n');
   // Only the path of the tokens differs from the pod.
   const here = script.replace('/etc/dcache/tokens', tokens);
   const key = Buffer.alloc(32, 's').toString('base64');
@@ -239,7 +239,7 @@ test('the nodes of the Compose file have valid settings and know each other', ()
     configs: { settings: { content: string } };
   };
   const folder = temporaryDirectory('dcache-compose-');
-  writeFileSync(join(folder, 'tokens'), 'a-token-of-sixteen\n');
+  writeFileSync(join(folder, 'tokens'), 'a-token-of-16-letters\n');
   const settings = join(folder, 'dcache.toml');
   writeFileSync(settings, configs.settings.content.replace('/etc/dcache/tokens', join(folder, 'tokens')));
   const names = Object.keys(services);

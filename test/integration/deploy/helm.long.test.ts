@@ -82,7 +82,7 @@ describe('the Helm chart', { skip: noHelm }, () => {
         all.map((one) => one.name ?? one.metadata!.name).sort();
       assert.deepEqual(namesOf(volumeMounts), namesOf([...template.spec.volumes, ...volumeClaimTemplates]));
 
-      writeFileSync(join(folder, 'tokens'), 'a-token-of-sixteen\n');
+      writeFileSync(join(folder, 'tokens'), 'a-token-of-16-letters\n');
       const script = args[0]
         .replace('exec dcache', `exec '${process.execPath}' '${dcacheBin}' config`)
         .replace('/etc/dcache/tokens', join(folder, 'tokens'));
@@ -97,7 +97,10 @@ describe('the Helm chart', { skip: noHelm }, () => {
     const [first, second] = [secret(), secret()];
     for (const key of Object.keys(first)) assert.notEqual(first[key], second[key], key);
     assert.equal(atob(atob(first['serf-key'])).length, 32);
-    assert.match(atob(secret('--set', 'auth.password=sixteen-letters!').tokens), /^sixteen-letters!\nread \w{32}\n$/);
+    assert.match(
+      atob(secret('--set', 'auth.password=sixteen-letters!').tokens),
+      /^name=redis-password role=admin sixteen-letters!\nread \w{32}\n$/,
+    );
     for (const wrong of ['auth.password=short', 'auth.password=#sixteen-letters', 'replica=5', 'replicas=0'])
       assert.throws(() => secret('--set', wrong), /specifications of the schema/);
   });

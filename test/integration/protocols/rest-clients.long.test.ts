@@ -18,7 +18,7 @@ const { Redis } = require('@upstash/redis');
 const { Ratelimit } = require('@upstash/ratelimit');
 const { createClient } = require('@vercel/kv');
 
-const token = 'a-token-that-may-write';
+const token = 'a-token-that-may-write-1';
 type Upstash = InstanceType<typeof Redis>;
 
 function optionsFor(port: number): object {

@@ -127,7 +127,7 @@ describe('redis-cli', { ...ofCluster, skip }, () => {
   });
 
   test('a copy ends when its client gives up the token that may write', async (t) => {
-    const [writer, reader] = ['w'.repeat(16), 'r'.repeat(16)];
+    const [writer, reader] = ['w1'.repeat(8), 'r'.repeat(16)];
     writeFileSync(join(folder, 'tokens'), `${writer}\nread ${reader}\n`);
     const guarded = await Node.create('guarded', ['--resp', '--auth-token-file', join(folder, 'tokens')]);
     t.after(() => guarded.kill());

@@ -103,7 +103,7 @@ describe('the debugger', { ...ofCluster, skip: onlyInFullRun || noRedis }, () =>
 
   test('a token that may only read debugs only scripts that cannot write', async (t) => {
     const reader = 'r'.repeat(16);
-    writeFileSync(join(folder, 'tokens'), `${'w'.repeat(16)}\nread ${reader}\n`);
+    writeFileSync(join(folder, 'tokens'), `${'w1'.repeat(8)}\nread ${reader}\n`);
     const { rpcPort } = await start(t, ['--auth-token-file', join(folder, 'tokens')], reader);
     assert.match(debug(rpcPort, ['-a', reader, '--ldb-sync-mode'], 'c,c'), /NOPERM/);
     const client = new Redis({ port: rpcPort, password: reader }).on('error', () => {});

@@ -11,7 +11,7 @@ import { Node } from '../support/harness.js';
 import { RespWire } from '../support/resp-wire.js';
 import { samples, setup, withoutSample } from './redis-keys.js';
 
-const [writerToken, readerToken] = ['a-token-that-may-write', 'a-token-that-may-read'];
+const [writerToken, readerToken] = ['a-token-that-may-write-1', 'a-token-that-may-read'];
 
 interface Sample {
   readonly args: readonly string[];

@@ -9,7 +9,7 @@ test('HTTP takes a token as a Basic password, but never asks a browser for one',
   const directory = temporaryDirectory('dcache-basic-');
   const writer = 'the-writer-with-a:colon';
   const reader = 'the-reader-of-this-test';
-  writeFileSync(join(directory, 'tokens'), `${writer}\nread ${reader}\n`);
+  writeFileSync(join(directory, 'tokens'), `name=writer role=admin ${writer}\nread ${reader}\n`);
   const node = await Node.create('node1', ['--resp', '--auth-token-file', join(directory, 'tokens')]);
   node.start('--bootstrap');
   t.after(() => node.kill());

@@ -3,7 +3,7 @@
 {{- $old := (lookup "v1" "Secret" .Release.Namespace (include "dcache.fullname" .)).data | default dict -}}
 {{- $password := .Values.auth.password | default (get $old "redis-password" | b64dec) | default (randAlphaNum 32) -}}
 {{- $reader := get $old "metrics-token" | b64dec | default (randAlphaNum 32) -}}
-{{- $tokens := concat (list $password (printf "read %s" $reader)) .Values.auth.extraTokens -}}
+{{- $tokens := concat (list (printf "name=redis-password role=admin %s" $password) (printf "read %s" $reader)) .Values.auth.extraTokens -}}
 apiVersion: v1
 kind: Secret
 metadata:

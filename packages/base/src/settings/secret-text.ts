@@ -17,25 +17,13 @@ export function secretText(bytes: Uint8Array, name: string): string {
   return new TextDecoder().decode(bytes);
 }
 
-/** Matches the ways in which users might spell a token's permission. */
-const permission = '(?:read(?:er|[-_]?only)?|ro|write(?:r)?|read[-_]?write|rw)';
-/** Punctuation between a permission and a token. Apart from `=` padding, none of it occurs in base64 or base64url. */
-const separator = '[:=,;|#@>()[\\]{}]';
+/** The ways in which shells, templates and manuals refer to a value, such as `${TOKEN}`, `%TOKEN%` or `<token>`. */
+const placeholder = /^(?:\$\{.*\}|\$\(.*\)|\{\{.*\}\}|<.*>|\$[A-Z]+_[A-Z\d_]+|%[A-Z]+_[A-Z\d_]+%)$/;
 
-/** Common mistakes in a token file, such as `read:TOKEN`, `TOKEN:rw`, `"TOKEN"`, `<token>` or `token=TOKEN`. */
-const tokenMistakes: readonly (readonly [pattern: RegExp, fault: string])[] = [
-  [new RegExp(`^[[(<]?${permission}${separator}+[^=]`, 'i'), 'has no space between the permission and the token'],
-  [new RegExp(`${separator}${permission}[\\])>]?$`, 'i'), 'has a permission after the token'],
-  [/^[[{]?["'`]|["'`][\]},;]?$/, 'has quotes, which would become part of the token; remove them'],
-  [/^(?:\$\{.*\}|\$\(.*\)|\{\{.*\}\}|<.*>|\$[A-Z]+_[A-Z_]+)$/, 'is a placeholder; replace it with the token'],
-  [/^(?:[a-z]+[-_]){0,4}(?:token|bearer|secret|password)[:=][^=]/i, 'has a name before the token; remove the name'],
-  [/^;/, 'begins with a semicolon; only # begins a comment'],
-  [/^[^a-z0-9]*$/i, 'has no letter or digit, so it does not look like a token; only # begins a comment'],
-];
-
-/** Describes a likely mistake in a token, such as stray quotes. Returns undefined if the token looks fine. */
+/** Describes text that was meant for a shell or a template, and would become part of a token. */
 export function tokenMistake(word: string): string | undefined {
-  return tokenMistakes.find(([pattern]) => pattern.test(word))?.[1];
+  if (/^[[{]?["'`]|["'`][\]},;]?$/.test(word)) return 'has quotes, which would become part of the token; remove them';
+  return placeholder.test(word) ? 'is a placeholder; replace it with the token' : undefined;
 }
 
 /** Messages use this placeholder to show the format of a URL, so it is not redacted. */

@@ -12,7 +12,7 @@ import { Tls } from './tls.js';
 const skip = spawnSync('openssl', ['version']).error ? 'openssl is not on the PATH' : false;
 const hourMs = 3_600_000;
 const dayMs = 24 * hourMs;
-const [kept, revoked] = ['the-token-that-is-kept', 'the-token-that-is-revoked'];
+const [kept, revoked] = ['the-1st-token-is-kept', 'the-2nd-token-is-revoked'];
 
 /** Starts the security of node1. Its CA file also has a retired CA, which expires after a day. */
 function start({ days = 365, caDays = 3_650, skewMs = 0 } = {}) {

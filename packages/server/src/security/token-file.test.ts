@@ -98,3 +98,49 @@ test("session handles depend on the first administrator's token, and not on a te
   assert.equal(handleWith(shop, admin), handleWith(other, admin));
   assert.notEqual(handleWith(shop, admin), handleWith(shop, other));
 });
+
+test('a line with only a token must look generated, and any other token needs a name and a role', () => {
+  const errorOf = (line: string): string | undefined => readTokenFile(fileWith(admin, line)).error?.message;
+  for (const word of [
+    '[read-only-tokens]',
+    'payments-service:',
+    '//billing-service',
+    'PAYMENTS_SERVICE_TOKENS',
+    'op://vault/dcache/token1',
+    '4tGh7kLm2nBv9cXz;role=read',
+    'a1=aaaaaaaaaaaaaaaa',
+  ]) {
+    assert.match(errorOf(word)!, /line 2 does not look like a generated token.* name=NAME role=admin/, word);
+    assert.equal(errorOf(`name=own role=admin ${word}`), undefined, word);
+  }
+  for (const word of ['0123456789abcdef', 'abcdefghIJKLMNOP', 'a+b/c-d_e.f~g0hijk=='])
+    assert.equal(errorOf(word), undefined);
+  assert.match(errorOf('readonly-0123456789')!, /looks read-only/);
+  for (const word of ['%DCACHE_ADMIN_TOKEN%', '$DCACHE_TOKEN_2027', '<the-administrator>'])
+    assert.match(errorOf(`name=own role=admin ${word}`)!, /is a placeholder/, word);
+});
+
+test('an invalid file leaves a token with the lower role and the narrower prefix of its old and new lines', () => {
+  const named = (attributes: string): string => `name=shop ${attributes} ${shop}`;
+  for (const [before, after, expected] of [
+    [named('role=read prefix=a'), `name=shop role=read prefix=a\n  ${shop}`, 'read a'],
+    [named('role=write prefix=a'), `name=shop role=write prefix=a \\\n  ${shop}`, 'write a'],
+    [`read ${shop}`, `read\n${shop}`, 'read'],
+    [named('role=read'), named('role=write'), 'read'],
+    [named('role=write'), named('role=read'), 'read'],
+    [named('role=write prefix=ab'), named('role=write prefix=a'), 'write ab'],
+    [named('role=read prefix=a'), named('role=write prefix=ab'), 'read ab'],
+    [shop, named('role=write prefix=a'), 'write a'],
+    [shop, `read ${shop}\n${shop}`, 'read'],
+    [named('role=write prefix=a'), named('role=write prefix=b'), undefined],
+    [named('role=write'), named('role=writer'), 'write'],
+    [named('role=write'), `# ${shop}`, undefined],
+  ] as const) {
+    const file = fileWith(admin, before);
+    const tokens = new Tokens(file);
+    writeFileSync(file, [admin, after, other, 'name=unfinished'].join('\n'));
+    assert.ok(tokens.reload());
+    const rights = tokens.grants.map(({ role, scope }) => `${role} ${scope?.prefix ?? ''}`.trim());
+    assert.deepEqual(rights, expected ? ['admin', expected] : ['admin'], `${before} to ${after}`);
+  }
+});

@@ -1,4 +1,5 @@
 import { readTextFile, wordLines } from '@dcache/base/text-file';
+import type { Role } from '@dcache/protocol/commands';
 import { lineSyntax, parseTokenLine, type TokenLine } from './token-line.js';
 
 export interface TokenFile {
@@ -60,15 +61,27 @@ function conflictOf(line: TokenLine, sameToken?: NumberedLine, sameName?: Number
 }
 
 /**
- * Returns the tokens that remain in effect while the file is invalid. Such a file adds no token, but a mistake on one
- * line must not delay a revocation on another. A file that mentions none of the previous tokens is probably incomplete
- * or the wrong file, so it changes nothing.
+ * Returns the tokens that remain in effect while the file is invalid. Such a file can only take rights away: any of its
+ * lines may be a fragment of another, but a mistake on one line must not delay a revocation on another. A file that
+ * mentions none of the previous tokens is probably incomplete or the wrong file, so it changes nothing.
  */
 export function survivingLines(previous: readonly TokenLine[], file: TokenFile): readonly TokenLine[] {
   const validLines = new Map(file.lines.map((line) => [line.token, line]));
-  const survivors = previous.flatMap((line) =>
-    file.invalidText.includes(line.token) ? line : (validLines.get(line.token) ?? []),
-  );
-  const isEdit = survivors.length > 0 || previous.some(({ token }) => file.commentText.includes(token));
-  return isEdit ? survivors : previous;
+  const isMentioned = ({ token }: TokenLine): boolean =>
+    validLines.has(token) || file.invalidText.includes(token) || file.commentText.includes(token);
+  if (!previous.some(isMentioned)) return previous;
+  return previous.flatMap((line) => {
+    const edited = validLines.get(line.token);
+    if (edited) return commonRights(line, edited) ?? [];
+    return file.invalidText.includes(line.token) ? line : [];
+  });
+}
+
+const rolesFromLowest: readonly Role[] = ['read', 'write', 'admin'];
+
+/** Returns `line` with the lower role and the longer prefix, or undefined if the two prefixes share no key. */
+function commonRights(line: TokenLine, edited: TokenLine): TokenLine | undefined {
+  const role = rolesFromLowest.find((role) => role === line.role || role === edited.role)!;
+  const [shorter = '', longer = ''] = [line.prefix ?? '', edited.prefix ?? ''].sort((a, b) => a.length - b.length);
+  return longer.startsWith(shorter) ? { ...line, role, prefix: longer || undefined } : undefined;
 }

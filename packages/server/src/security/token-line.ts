@@ -15,7 +15,10 @@ const minTokenLength = 16;
 /** Tokens are limited to visible ASCII, which HTTP, gRPC and Redis clients can all send. */
 const visibleAscii = /^[!-~]+$/;
 
-/** Matches likely typos of `read TOKEN`, such as `read:TOKEN` or `readonly=TOKEN`. */
+/** The syntax of a bearer token. (RFC 6750 §2.1) */
+const bearerToken = /^[\w.~+/-]+=*$/;
+
+/** Matches likely typos of `read TOKEN`, such as `read:TOKEN` or `readonly-TOKEN`. */
 const readOnlyPrefix = /^read(?![-_]?write)(?:er|[-_]?only)?[^a-z0-9]/i;
 
 const attributePattern = /^(name|role|prefix)=(.*)$/i;
@@ -26,8 +29,7 @@ export const lineSyntax = 'each line must be TOKEN, read TOKEN, or name=NAME rol
 
 /**
  * Parses the words of a line, or returns what is wrong with it. The text never quotes the line, because any word may be
- * a misplaced token. Lines that are probably mistakes, such as `read:TOKEN`, are invalid, because they would silently
- * become an administrator's tokens.
+ * a misplaced token.
  */
 export function parseTokenLine(words: readonly string[], lineNumber: number): TokenLine | string {
   const invalidCharacter = [...words.join('')].find((character) => !visibleAscii.test(character));
@@ -42,11 +44,22 @@ export function parseTokenLine(words: readonly string[], lineNumber: number): To
   if (attributePattern.test(token)) return `does not end with a token; ${lineSyntax}`;
   if ((!isPlain && !words[0]!.includes('=')) || token.length < minTokenLength)
     return `is not a valid token; ${lineSyntax}, where TOKEN has at least ${minTokenLength} characters and no spaces`;
-  const looksReadOnly = words.length === 1 && readOnlyPrefix.test(token);
-  const mistake = tokenMistake(token) ?? (looksReadOnly ? 'looks read-only, but would grant write access' : undefined);
+  const mistake = tokenMistake(token);
   if (mistake !== undefined) return `${mistake}; ${lineSyntax}`;
+  if (words.length === 1 && readOnlyPrefix.test(token))
+    return `looks read-only, but would grant write access; ${lineSyntax}`;
+  if (words.length === 1 && !looksGenerated(token))
+    return (
+      'does not look like a generated token, which has only letters, digits and -._~+/=, including a digit or both cases; ' +
+      'if it is a token, put name=NAME role=admin before it, and if it is a comment, put # before it'
+    );
   if (isPlain) return { token, name: `line-${lineNumber}`, role: words.length === 1 ? 'admin' : 'read' };
   return parseAttributes(words.slice(0, -1), token);
+}
+
+/** A line with only a token makes an administrator, so a heading or a reference to a secret must not pass for one. */
+function looksGenerated(word: string): boolean {
+  return bearerToken.test(word) && (/\d/.test(word) || (/[a-z]/.test(word) && /[A-Z]/.test(word)));
 }
 
 function parseAttributes(words: readonly string[], token: string): TokenLine | string {

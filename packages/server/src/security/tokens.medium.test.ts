@@ -186,25 +186,19 @@ test('a line that is probably a mistake is refused, with file, line and cure but
       'ro:X',
     ],
     ...['[read]X', 'write:X', 'X:read', 'X,ro', 'X#read', 'X(read-only)', 'READ X', 'read-only X', 'ro X', 'X read'],
-    ...['read: X', 'read read:X', '"X"', "read 'X'", '["X"]', 'X # staff', 'read X # staff', 'DCACHE_TOKEN=X', ';X'],
+    ...['read: X', '"X"', "read 'X'", '["X"]', 'X # staff', 'read X # staff', 'DCACHE_TOKEN=X', ';X'],
     ...['<X>', '{{X}}', '================', `read ${full}`],
   ];
   for (const line of lines)
     assert.throws(
-      () => tokens(`${full}\n${line.replace('X', 'aaaabbbbccccdddd')}\n`),
+      () => tokens(`${full}\n${line.replace('X', 'aaaabbbbccccddd1')}\n`),
       ({ message }: Error) => message.includes(`${file} line 2 `) && /; /.test(message) && !/aaaa|full-/.test(message),
       line,
     );
 });
 
 test('tokens that only resemble a mistake are accepted', () => {
-  const words = [
-    'ready-for-production',
-    'read-write-token-1',
-    'ro+8q1rX0nT5yQ2wE',
-    '//8q1rX0nT5yQ2wread==',
-    'user:8q1rX0nT#5yQ2wE',
-  ];
+  const words = ['ready-for-production-1', 'read-write-token-1', 'ro+8q1rX0nT5yQ2wE', '//8q1rX0nT5yQ2wread=='];
   for (const word of words) tokens(word).check(`Bearer ${word}`, 'write');
   tokens('read read-only-token-22').check('Bearer read-only-token-22', 'read');
 });
