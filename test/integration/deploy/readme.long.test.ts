@@ -34,7 +34,8 @@ test('headers that are ignored according to docs/http.md do not change a request
   try {
     await eventually('it is ready', async () => (await http(node.rpcPort, 'GET', '/-/ready')).status === 200);
     assert.equal(await write('first value', { 'if-unmodified-since': past }), 200);
-    assert.equal(await write('value', { 'content-encoding': 'gzip' }), 200);
+    assert.equal(await write('value', { 'content-encoding': 'Identity' }), 200);
+    assert.equal(await write('compressed', { 'content-encoding': 'gzip' }), 415);
     assert.equal(await write('va', { 'content-range': 'bytes 0-1/5' }), 400, 'a part is no value');
     const read = await http(node.rpcPort, 'GET', '/k', {
       headers: { range: 'bytes=0-1,3-4', 'if-modified-since': new Date(Date.now() + 86_400_000).toUTCString() },

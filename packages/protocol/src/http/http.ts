@@ -116,6 +116,7 @@ function parseSingleKeyRequest(
     case 'POST':
     case 'PUT':
       rejectPartialContent(headers);
+      rejectEncodedContent(headers);
       if (query.add !== undefined || query.touch !== undefined)
         return {
           kind: 'update',
@@ -187,6 +188,17 @@ function rejectPartialContent(headers: HttpHeaders): void {
   throw new DcacheError(
     'bad-argument',
     `partial writes are not supported, got Content-Range ${JSON.stringify(range.slice(0, 80))}; send the whole value without that header`,
+  );
+}
+
+/** Rejects a content coding, because the header is not stored, and readers would mistake the value (RFC 9110 §8.4). */
+function rejectEncodedContent(headers: HttpHeaders): void {
+  const coding = textOf(headers['content-encoding']);
+  if (!coding || coding.toLowerCase() === 'identity') return;
+  throw new DcacheError(
+    'bad-argument',
+    `Content-Encoding is not stored, got ${JSON.stringify(coding.slice(0, 80))}; send the value uncompressed, or remove the header and use a Content-Type such as application/gzip`,
+    { httpStatus: 415 },
   );
 }
 

@@ -32,7 +32,14 @@ export interface SetClient extends Pick<HttpExchange, 'beginWrite' | 'client' | 
 }
 
 /** Headers that change the effect of a write. */
-const generalPathHeaders = ['if-match', 'if-none-match', 'idempotency-key', 'content-range', 'origin'] as const;
+const generalPathHeaders = [
+  'if-match',
+  'if-none-match',
+  'idempotency-key',
+  'content-range',
+  'content-encoding',
+  'origin',
+] as const;
 
 /**
  * Writes a value without going through `HttpService`. It handles requests whose headers, apart from the content type,
