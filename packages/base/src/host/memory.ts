@@ -8,6 +8,8 @@ const v8 = () => process.getBuiltinModule('node:v8');
 
 const machineBytes = (): number => process.getBuiltinModule('node:os').totalmem() || Number.POSITIVE_INFINITY;
 
+const mib = 1_048_576;
+
 let host: Host | undefined;
 let limits: HostLimits | undefined;
 let ownsHeap = false;
@@ -44,14 +46,21 @@ function readOrEmpty(path: string): string {
 function oldHeapBytes(): number {
   // Bun does not use V8, and its reported limit merely follows the current heap size.
   if (process.versions['bun']) return Number.POSITIVE_INFINITY;
-  const mib = 1_048_576;
   const youngMib = process.getBuiltinModule('node:worker_threads').resourceLimits?.maxYoungGenerationSizeMb ?? 0;
-  const flags = `${process.env['NODE_OPTIONS']} ${process.execArgv.join(' ')}`;
-  // The greedy `.*` selects the flag's last occurrence, which is the one that takes effect.
-  const configuredMib = Number(/.*--max[-_]old[-_]space[-_]size=(\d+)/.exec(flags)?.[1]) || Number.POSITIVE_INFINITY;
   const reportedBytes = v8().getHeapStatistics().heap_size_limit - youngMib * mib;
   const minBytes = 32 * mib;
-  return Math.max(minBytes, Math.min(configuredMib * mib, reportedBytes));
+  return Math.max(minBytes, Math.min(configuredOldBytes(), reportedBytes));
+}
+
+/** Returns the limit that Node.js's flags set for the old generation, or Infinity. A percentage takes precedence. */
+function configuredOldBytes(): number {
+  const flags = `${process.env['NODE_OPTIONS']} ${process.execArgv.join(' ')}`.replaceAll('_', '-');
+  // The greedy `.*` selects a flag's last occurrence, which is the one that takes effect.
+  const percent = Number(/.*--max-old-space-size-percentage[= ]+"?([\d.]+)/.exec(flags)?.[1]);
+  const memoryBytes = Math.min(machineBytes(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
+  const sizeMib =
+    Math.floor((memoryBytes * percent) / 100 / mib) || Number(/.*--max-old-space-size=(\d+)/.exec(flags)?.[1]);
+  return sizeMib * mib || Number.POSITIVE_INFINITY;
 }
 
 /** Declares that this thread runs nothing but a node, so all heap usage can be attributed to the node. */
