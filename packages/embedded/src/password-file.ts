@@ -1,10 +1,8 @@
 import { randomBytes, randomUUID } from 'node:crypto';
-import { link, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { link, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { hideFromGit, inheritOwnership } from '@dcache/base/data-directory';
+import { inheritOwnership, makePrivateDirectory, privateDirectory } from '@dcache/base/data-directory';
 
-/** The password has a subdirectory, whose `.gitignore` protects it even if the data directory belongs to the user. */
-const subdirectory = 'dcache.private';
 const passwordPattern = /^[0-9a-f]{48}$/;
 
 export function generatePassword(): string {
@@ -16,15 +14,13 @@ export function generatePassword(): string {
  * call this concurrently get the same result. Rejects if the password can be neither read nor saved.
  */
 export async function claimPassword(dataDir: string, candidate: string): Promise<string> {
-  const directory = join(dataDir, subdirectory);
+  const directory = join(dataDir, privateDirectory);
   const path = join(directory, 'password');
   const read = async (): Promise<string | undefined> =>
     passwordPattern.exec((await readFile(path, 'utf8').catch(() => '')).trim())?.[0];
   const stored = await read();
   if (stored) return stored;
-  await mkdir(directory, { recursive: true, mode: 0o700 });
-  await inheritOwnership(directory);
-  await hideFromGit(directory);
+  await makePrivateDirectory(directory);
   const temporaryPath = `${path}.${randomUUID()}`;
   try {
     await writeFile(temporaryPath, `${candidate}\n`, { flag: 'wx', mode: 0o600 });

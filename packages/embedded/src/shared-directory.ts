@@ -1,16 +1,19 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { lstat, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { lstat, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { join, resolve } from 'node:path';
 import { fileError, parseAddress, StartError, settingName } from '@dcache/base';
 import {
   inheritOwnership,
+  makePrivateDirectory,
   networkId,
   type Owner,
+  ownerFile,
   ownerFiles,
   ownerOf,
+  privateDirectory,
   readOwnerFile,
   shareWithContainers,
 } from '@dcache/base/data-directory';
@@ -91,15 +94,16 @@ export class SharedDirectory {
    */
   async writeOwnerFile(owner: Owner): Promise<void> {
     this.#stopSharing = await shareWithContainers(this.path, owner);
-    // The owner file has several possible names. Skip the first, which only version 0.3.0 writes, and prefer one that
-    // no user file has.
-    const files = ownerFiles.slice(1).map((name) => join(this.path, name));
-    const temporaryName = 'dcache.owner.part';
+    await makePrivateDirectory(join(this.path, privateDirectory));
+    const temporaryName = `${ownerFile}.part`;
     await rm(join(this.path, temporaryName), { force: true });
     await this.#createFile(temporaryName, JSON.stringify({ ...owner, hasSocketLock: true, network: networkId() }));
-    await nodeFileSystem.rename(
-      join(this.path, temporaryName),
-      files.find((file) => !existsSync(file)) ?? files.at(-1)!,
+    await nodeFileSystem.rename(join(this.path, temporaryName), join(this.path, ownerFile));
+    // During a rolling reload, processes of version 0.13.0 look here. Git would store only the link's target path.
+    const link = join(this.path, 'dcache.owner');
+    await symlink(ownerFile, link).then(
+      () => inheritOwnership(link),
+      () => {},
     );
   }
 

@@ -161,7 +161,7 @@ test('a write needs proof that the node belongs to this application, and a bulk 
   const staging = join(cwd, 'staging', process.cwd());
   mkdirSync(staging, { recursive: true });
   assert.match(await client('delete k', { DCACHE_DATA_DIR: relative('.', dataDir) }, staging), doubt);
-  cpSync(join(dataDir, 'owner'), join(cwd, 'copy/owner'));
+  cpSync(join(dataDir, 'dcache.private/owner'), join(cwd, 'copy/dcache.private/owner'));
   assert.match(await client('--data-dir copy delete k'), /^5 .*no embedded node is running/);
   assert.equal(await client('redis GET k'), '0 v\n');
   assert.match(

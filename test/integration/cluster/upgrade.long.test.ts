@@ -439,12 +439,12 @@ test('tokens can be given to a running cluster node by node, and then each node 
   skip: onlyInFullRun,
 }, async () => {
   const tokens = join(folder, 'tokens');
-  writeFileSync(tokens, 'a-token-of-the-cluster\n');
+  writeFileSync(tokens, 'a-token-of-the-cluster-1\n');
   const nodes: Node[] = [];
   for (const name of ['node1', 'node2', 'node3'])
     nodes.push(await Node.create(name, ['--in-memory=false', '--data-dir', join(folder, `tokens-${name}`)]));
   const joins = nodes.flatMap((node) => ['--join', node.serfAddress]);
-  const headers = { authorization: 'Bearer a-token-of-the-cluster' };
+  const headers = { authorization: 'Bearer a-token-of-the-cluster-1' };
   /** Waits until the node sees three voters. */
   const formed = (node: Node): Promise<unknown> =>
     eventually(`${node.name} sees three voters`, async () => {
@@ -545,7 +545,7 @@ test('the released client shows the status of an embedded node with a secret', {
 });
 
 test('processes of the released version and this one share a directory, whichever of them hosts the node', {
-  skip: onlyInFullRun || whyNotReleased(),
+  skip: whyNotReleased(),
 }, async (t) => {
   const report = 'console.log(process.env.REDIS_PORT, process.env.REDIS_PASSWORD); process.stdin.resume()';
   const start = async (bin: string) => {
@@ -559,7 +559,7 @@ test('processes of the released version and this one share a directory, whicheve
       return (await wire.pipeline(commands).finally(() => wire.close())).join('');
     };
     const stop = (): Promise<unknown> => once(child.stdin.end() && child, 'exit');
-    return { send, stop, increment: () => send(...(password ? [['AUTH', password]] : []), ['INCR', 'n']) };
+    return { send, stop, increment: () => send(['AUTH', password!], ['INCR', 'n']) };
   };
   const { server: releasedBin } = await builtRelease();
   const [oldHost, oldRelay] = [await start(releasedBin), await start(releasedBin)];
@@ -570,9 +570,7 @@ test('processes of the released version and this one share a directory, whicheve
   assert.equal(await newer.increment(), '+OK\r\n:2\r\n');
   assert.match(await newer.send(['PING']), /^-NOAUTH/);
   const older = await start(releasedBin);
-  assert.equal(await older.increment(), ':3\r\n');
-  await older.stop();
-  await eventually('the password is enforced', async () => /^-NOAUTH/.test(await newer.send(['PING']).catch(String)));
+  assert.equal(await older.increment(), '+OK\r\n:3\r\n');
 });
 
 test('instances of the released version with discovery are replaced one by one under writes', {

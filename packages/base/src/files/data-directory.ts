@@ -3,7 +3,7 @@
  * it.
  */
 
-import { lchown, readFile, stat, writeFile } from 'node:fs/promises';
+import { lchown, mkdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -43,12 +43,15 @@ export interface QuestionPort {
   readonly key: string;
 }
 
+/** The subdirectory for secrets. Its own `.gitignore` protects them even if the data directory belongs to the user. */
+export const privateDirectory = 'dcache.private';
+export const ownerFile: string = join(privateDirectory, 'owner');
+
 /**
- * The possible names of the owner file: the name used by version 0.3.0, the usual name, and a fallback if the user
- * already has a file with that name. Older names take priority, because old versions do not remove newer versions'
- * files.
+ * All places where a version writes the owner file. Older names take priority, because old versions do not remove newer
+ * versions' files.
  */
-export const ownerFiles = ['owner.json', 'owner', 'dcache.owner'] as const;
+export const ownerFiles: readonly string[] = ['owner.json', 'owner', 'dcache.owner', ownerFile];
 
 /**
  * Parses an owner file. Returns undefined if it is missing or unreadable, or is an unrelated file with the same name.
@@ -138,4 +141,11 @@ export async function hideFromGit(directory: string, patterns?: readonly string[
   await writeFile(path, `${patterns?.join('\n') ?? '*'}\n`, { flag: isDamaged ? 'w' : 'wx', mode: 0o644 })
     .then(() => inheritOwnership(path))
     .catch(() => {});
+}
+
+/** Creates a directory that only this user can read and that git ignores. Also hides it if it exists. */
+export async function makePrivateDirectory(path: string): Promise<void> {
+  await mkdir(path, { recursive: true, mode: 0o700 });
+  await inheritOwnership(path);
+  await hideFromGit(path);
 }

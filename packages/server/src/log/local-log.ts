@@ -1,3 +1,4 @@
+import { lstat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import {
   type Clock,
@@ -23,6 +24,7 @@ import {
 } from '@dcache/raft';
 import type { RespDisk } from '@dcache/redis';
 import { nameFile, parseNameFile } from '../settings/stored-name.js';
+import { defaultDataDir } from '../settings/table.js';
 import { newRaftId } from './cluster-id.js';
 import { hideFromProjectTools } from './project-files.js';
 import { withoutSyncs } from './unsynced-files.js';
@@ -83,6 +85,7 @@ export class LocalLog implements RespDisk {
     if (inMemory) return new LocalLog(new MemoryStorage(), newRaftId());
     try {
       await fileSystem.makeDirectory(resolve(dataDir));
+      if (dataDir === defaultDataDir) await checkOwner(dataDir);
       await claimForName(fileSystem, dataDir, name, logger);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).syscall === undefined) throw error;
@@ -199,4 +202,15 @@ async function claimForName(fileSystem: FileSystem, dataDir: string, name: strin
         settingAdvice('id', (id) => `${id} ${storedName} or `) +
         `another ${settingName('data-dir')}`,
     );
+}
+
+/** Any user can create the default data directory, and its owner can replace or read whatever the node stores there. */
+async function checkOwner(dataDir: string): Promise<void> {
+  const { uid } = await lstat(dataDir);
+  if (uid === 0 || uid === (process.geteuid?.() ?? uid)) return;
+  throw new StartError(
+    'foreign',
+    `the default data directory ${dataDir} belongs to user ${uid}, who could read the data; run as that user, or set ` +
+      `${settingName('data-dir')} to another directory`,
+  );
 }

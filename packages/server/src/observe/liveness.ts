@@ -44,11 +44,13 @@ export async function isLive(args: readonly string[], environment: NodeJS.Proces
 
 /**
  * Like `isLive`, for `dcache run`. The process that owns the data directory records its control port and key in the
- * `questions` field of `dcache.owner`. Returns false if that file cannot be read.
+ * `questions` field of `dcache.private/owner`. Returns false if that file cannot be read.
  */
 export async function isOwnerLive(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<boolean> {
   try {
-    const { port, key } = JSON.parse(readText(`${plainSetting('data-dir', args, environment)}/dcache.owner`)).questions;
+    const { port, key } = JSON.parse(
+      readText(`${plainSetting('data-dir', args, environment)}/dcache.private/owner`),
+    ).questions;
     await probe('127.0.0.1', port, `${key} status\n`);
     return true;
   } catch {

@@ -1,6 +1,6 @@
-import { copyFile, mkdir, readdir, rm } from 'node:fs/promises';
+import { copyFile, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { hideFromGit, inheritOwnership } from '@dcache/base/data-directory';
+import { inheritOwnership, makePrivateDirectory } from '@dcache/base/data-directory';
 import { nodeFileSystem } from '@dcache/raft';
 
 /** How many old logs to keep if they are not fully backed up. Each contains a full copy of the data. */
@@ -23,9 +23,7 @@ export async function setLogAside(dataDir: string, isBackedUp: boolean, wallMs: 
   );
   if (isBackedUp) await rm(join(directory, 'raft'), { recursive: true, force: true });
   else await deleteOldestLogs(dataDir);
-  await mkdir(directory, { recursive: true, mode: 0o700 });
-  await inheritOwnership(directory);
-  await hideFromGit(directory);
+  await makePrivateDirectory(directory);
   await copyFile(join(dataDir, 'dcache.json'), join(directory, 'dcache.json'));
   await inheritOwnership(join(directory, 'dcache.json'));
   // Use a single rename, so that a crash cannot leave a partial log.
