@@ -51,7 +51,9 @@ async function slowestWriteMs() {
   const peers = [];
   for (let at = 0; at < 3; at++) peers.push(`127.0.0.1:${await freePort()}`);
   // The lowest address founds the cluster and leads, and its application blocks.
-  const [first, second, own] = peers.sort().map((listen) => ({ listen, peers, expect: 3 }));
+  const [first, second, own] = peers
+    .sort()
+    .map((listen) => ({ listen, peers, expect: 3, secret: 'secret-of-the-benchmark' }));
   const others = [first, second].map((options) => fork(self, ['block', JSON.stringify(options)]));
   const heard = () => Promise.all(others.map((other) => once(other, 'message')));
   const [redis] = await Promise.all([embed(own), heard()]);

@@ -69,10 +69,10 @@ describe('deployments', { concurrency: 2 }, () => {
   };
   test('an instance leaves if its own handler ends the process', { skip: onlyInFullRun }, async (t) => {
     const peers = [await newAddress()];
-    const first = new Application(t, { listen: peers[0] });
+    const first = new Application(t, { listen: peers[0], secret });
     await first.ready();
     for (const [name, [code, end]] of Object.entries(endings)) {
-      const second = new Application(t, { listen: await newAddress(), peers, expect: 0 }, code);
+      const second = new Application(t, { listen: await newAddress(), peers, expect: 0, secret }, code);
       await second.ready();
       assert.equal(await second.signal('SIGTERM'), end, name);
       // One of two voters has no majority.
@@ -83,7 +83,7 @@ describe('deployments', { concurrency: 2 }, () => {
   test('a handler that keeps the process running keeps its node', async (t) => {
     const one = new Application(
       t,
-      { listen: await newAddress() },
+      { listen: await newAddress(), secret },
       `process.on('SIGHUP', () => console.log('reloads'));`,
     );
     await one.ready();

@@ -46,6 +46,7 @@ test('errors name the options', async () => {
     [{ listen: '7946' }, /^listen must be host:port, .* got .7946./],
     [{ listen: '0.0.0.0:7946' }, /give all instances the same secret/],
     [{ listen: '127.0.0.1:7946', peers: 'localhost' }, /^peers requires expect/],
+    [{ listen: '127.0.0.1:7946', requirePassword: false }, /^listen requires a secret/],
     [{ expect: 3 }, /requires peers/],
     [{ secret: 'short' }, /^secret must be at least 16/],
     [{ maxBytes: '64 apples' }, /^maxBytes must be .* got "64 apples"/],
@@ -63,7 +64,7 @@ test('a full node evicts nothing, asks for the secret, and keeps its address fro
   assert.equal(await client.get('job'), '1');
   const stranger = new Redis(redis.port, redis.host, { enableReadyCheck: false });
   await assert.rejects(stranger.get('job'), /NOAUTH/).finally(() => stranger.disconnect());
-  await assert.rejects(embedRedis({ listen }), { code: 'address-in-use', message: /\(listen\) is in use/ });
+  await assert.rejects(embedRedis({ listen, secret }), { code: 'address-in-use', message: /\(listen\) is in use/ });
 });
 
 test('the node serves while the application blocks, and its stop waits for the clients', async (t) => {
@@ -81,7 +82,7 @@ test('the node serves while the application blocks, and its stop waits for the c
 test('a signal ends the wait for other instances', async () => {
   const listen = `127.0.0.1:${await freePort()}`;
   const signal = AbortSignal.timeout(1_000);
-  await assert.rejects(embedRedis({ listen, peers: listen, expect: 3, signal, logger: silentLogger }), {
+  await assert.rejects(embedRedis({ listen, peers: listen, expect: 3, secret, signal, logger: silentLogger }), {
     name: 'TimeoutError',
   });
 });
@@ -165,6 +166,7 @@ async function startWithFolders(t: TestContext, name: string, count: number) {
     peers,
     expect: count,
     listen: peers[at],
+    secret,
     dataDir: join(folders, `${name} ${at}`),
   });
   const warnings: string[] = [];

@@ -29,8 +29,6 @@ const resourceLimits = { maxYoungGenerationSizeMb: hostLimits().youngHeapBytes /
 /** Timeout for status and metrics queries. */
 const responseTimeoutMs = 2_000;
 
-const emptyKeyWarning =
-  'backupKey is empty, so the backup is not encrypted; check its environment variable, or omit the option';
 const emptySecretWarning = 'secret is empty, so it is ignored; check its environment variable, or omit the option';
 
 /**
@@ -274,14 +272,6 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   }
 }
 
-/** Warns about a secret or backup key that was passed but is empty, usually because its variable is not set. */
-function warnAboutEmptySecrets(options: EmbeddedOptions, config: ResolvedOptions, logger: Logger): void {
-  if ('secret' in options && config.secret === undefined) logger.warn({}, emptySecretWarning);
-  // `backupKey` can be a list, so it is empty if it has only commas and whitespace.
-  const hasEmptyKey = 'backupKey' in options && !/[^\s,]/.test(String(options.backupKey ?? ''));
-  if (config.backup && hasEmptyKey) logger.warn({}, emptyKeyWarning);
-}
-
 /** Whether this is a `node:cluster` or PM2 worker. PM2 sets `pm_id` in both fork mode and cluster mode. */
 function isWorkerProcess(): boolean {
   return process.env['pm_id'] !== undefined || cluster.isWorker;
@@ -309,7 +299,8 @@ export async function embedWith(
   );
   const consoleLogger = new ConsoleLogger();
   const logger = options.logger ?? consoleLogger;
-  if (entryPoint === 'embedRedis') warnAboutEmptySecrets(options, config, logger);
+  if (entryPoint === 'embedRedis')
+    if ('secret' in options && config.secret === undefined) logger.warn({}, emptySecretWarning);
   const stop = (): Promise<void> => redis.stop().catch(() => {});
   signal?.addEventListener('abort', stop);
   try {

@@ -9,6 +9,8 @@ import { clientBin, eventually, freePort, onlyInFullRun, temporaryDirectory } fr
 import { Redis } from 'ioredis';
 import { Application } from '#test/application.js';
 
+const secret = 'a-secret-of-all-instances';
+
 const root = temporaryDirectory('dcache-failover-');
 const newDirectory = (): string => mkdtempSync(join(root, 'd'));
 const newBackup = (): string => pathToFileURL(newDirectory()).href;
@@ -130,7 +132,7 @@ for (const count of [1, 2, 3])
 
 test('after three applications have crashed, any two of their disks start again', async (t) => {
   const peers = await Promise.all([1, 2, 3].map(async () => `127.0.0.1:${await freePort()}`));
-  const options = peers.map((listen) => ({ listen, peers, expect: 3, dataDir: newDirectory() }));
+  const options = peers.map((listen) => ({ listen, peers, expect: 3, secret, dataDir: newDirectory() }));
   const crash = "process.on('SIGALRM', () => { throw new Error('crash'); });";
   const first = options.map((one) => new Application(t, one, crash));
   for (const one of first) await one.call('INCR', 'n');

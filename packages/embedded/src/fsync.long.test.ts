@@ -7,6 +7,8 @@ import { eventually, freePort, onlyInFullRun, seedCount, temporaryDirectory } fr
 import { Redis } from 'ioredis';
 import { Application } from '#test/application.js';
 
+const secret = 'a-secret-of-all-instances';
+
 const folders = temporaryDirectory('dcache-fsync-');
 const newFolder = (): string => mkdtempSync(join(folders, 'data-'));
 
@@ -63,7 +65,7 @@ test('a node reports how it syncs, and uses always while it has a second instanc
   assert.deepEqual(await persistenceOf(inMemory), ['no', 'no', '0']);
   assert.match(inMemory.output, /fsync has no effect.*set dataDir/);
   const [listen, other] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
-  const first = new Application(t, { dataDir: newFolder(), fsync: 'everysec', listen });
+  const first = new Application(t, { dataDir: newFolder(), fsync: 'everysec', listen, secret });
   assert.deepEqual(await persistenceOf(first), ['yes', 'everysec', '1']);
   await eventually('a write is not synced yet', async () => {
     await first.call('SET', 'key', 'v');
@@ -74,6 +76,7 @@ test('a node reports how it syncs, and uses always while it has a second instanc
     dataDir: newFolder(),
     fsync: 'everysec',
     listen: other,
+    secret,
     peers: listen,
     expect: 0,
   });

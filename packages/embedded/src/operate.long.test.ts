@@ -82,7 +82,7 @@ test('host opens the port at another address, for clients with the secret', {
 test('a process refuses to share a directory with a version before 0.6.0, and names the way to upgrade', async (t) => {
   const dataDir = join(folders, 'old');
   const first = await start(t, { dataDir });
-  const { pid, address } = JSON.parse(readFileSync(join(dataDir, 'owner'), 'utf8'));
+  const { pid, address } = JSON.parse(readFileSync(join(dataDir, 'dcache.private/owner'), 'utf8'));
   writeFileSync(join(dataDir, 'owner.json'), JSON.stringify({ pid, address }));
   await assert.rejects(start(t, { dataDir }), /a version before 0\.6\.0; stop it first, or upgrade it/);
   assert.equal(await first.client.set('job', '1'), 'OK');
@@ -108,8 +108,8 @@ test('each user of a folder gets the status and the metrics of the node, until i
 
 test('an instance without a majority is not ready', async (t) => {
   const peers = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
-  const other = new Application(t, { peers, expect: 2, listen: peers[1] });
-  const { redis } = await start(t, { peers, expect: 2, listen: peers[0] });
+  const other = new Application(t, { peers, expect: 2, listen: peers[1], secret });
+  const { redis } = await start(t, { peers, expect: 2, listen: peers[0], secret });
   await other.ready();
   await eventually('both vote', async () => {
     const { isReady, servers = [] } = await redis.status();
@@ -218,7 +218,8 @@ test('the wait for another instance prints nothing, unless it is long or in vain
     for (const mock of [printed, logged]) mock.resetCalls();
     const peers = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
     const abort = new AbortController();
-    const startAt = (at: number) => embedUnpacked({ peers, expect: 2, listen: peers[at], signal: abort.signal });
+    const startAt = (at: number) =>
+      embedUnpacked({ peers, expect: 2, listen: peers[at], secret, signal: abort.signal });
     const starts = [startAt(0)];
     while (logged.callCount() === 0) await new Promise((resolve) => realTimeout(resolve, 20));
     assert.ok(!isPrinted());

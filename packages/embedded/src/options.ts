@@ -78,8 +78,8 @@ export interface EmbeddedOptions {
   readonly expect?: number | undefined;
   /**
    * A shared secret that encrypts gossip, authenticates instances to each other, and serves as the client password. It
-   * must have at least 16 visible ASCII characters, and is required if other machines can reach `listen`. Without a
-   * secret, the node generates a password for its clients.
+   * must have at least 16 visible ASCII characters, and is required with `listen`. Without a secret, the
+   * node generates a password for its clients.
    *
    * To rotate the secret, pass an array: the instance uses the first secret and accepts all of them.
    */

@@ -9,7 +9,7 @@ const skip = spawnSync('unshare', [...isolated, 'true']).status !== 0 && 'this u
 const starts = {
   'an embedded node': `
     const { embedRedis } = await import('${import.meta.resolve('./index.js')}');
-    await (await embedRedis({ listen: addr, peers: [addr], expect: 1 })).stop();`,
+    await (await embedRedis({ listen: addr, peers: [addr], expect: 1, secret: 'a-secret-of-this-test' })).stop();`,
   'a server': `
     const { Server } = await import('${import.meta.resolve('dcache')}');
     const server = new Server({ addr, rpcPort: 0, redisPort: low + 3, bootstrap: true });

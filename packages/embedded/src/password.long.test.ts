@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { readdirSync, readFileSync, readlinkSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, readlinkSync, statSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
@@ -82,7 +82,7 @@ test('processes that share a directory share its password, also after a takeover
 
 test('a password that cannot be saved prevents no start', async (t) => {
   const dataDir = temporaryDirectory('dcache-password-');
-  writeFileSync(join(dataDir, 'dcache.private'), 'not a directory');
+  mkdirSync(join(dataDir, 'dcache.private', 'password'), { recursive: true });
   const host = await start(t, { dataDir });
   const other = await start(t, { dataDir });
   assert.match(host.log.join(), /cannot save the generated password/);
@@ -129,13 +129,6 @@ test('a process with a secret cannot share a node with a generated password', as
   await start(t, { dataDir });
   await start(t, { dataDir, requirePassword: false });
   await assert.rejects(start(t, { dataDir, secret: 'a-secret-of-this-test' }), /with a different secret/);
-});
-
-test('instances with different passwords form one cluster on the loopback interface', async (t) => {
-  const peers = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
-  const [first, second] = await Promise.all(peers.map((listen) => start(t, { listen, peers, expect: 2 })));
-  assert.deepEqual(await send(first!.port, `AUTH ${first!.password}`, 'SET k v'), ['+OK', '+OK']);
-  assert.deepEqual(await send(second!.port, 'PING', `AUTH ${second!.password}`, 'EXISTS k'), [noAuth, '+OK', ':1']);
 });
 
 test('no other node can join a node without listen', {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, lstatSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
@@ -20,10 +20,10 @@ function createProject(files: Record<string, string>) {
   git('init', '--quiet');
   const visibleFiles = (): string[] => git('ls-files', '--others', '--exclude-standard').split('\n').slice(0, -1);
   /** Starts a node with all features that write files, stores a session, and stops the node. */
-  const run = async (whileRunning: (password: string) => void): Promise<void> => {
-    const listen = `127.0.0.1:${await freePort()}`;
-    const backup = pathToFileURL(`${cwd}/.git/backup`).href;
-    await using redis = await embedRedis({ dataDir, listen, backup });
+  const run = async (whileRunning: (password: string) => void, secret?: string): Promise<void> => {
+    const listen = secret && `127.0.0.1:${await freePort()}`;
+    const backup = pathToFileURL(`${cwd}/backup`).href;
+    await using redis = await embedRedis({ dataDir, backup, ...(secret && { listen, secret }) });
     const client = new Redis(redis.url);
     await client.set('session', 'a private value');
     await client.quit();
@@ -39,9 +39,10 @@ test("git sees only the user's files, and a restart changes no file that a watch
     readdirSync(dataDir, { recursive: true, encoding: 'utf8' })
       .filter((name) => /\.(json|[cm]?[jt]sx?|css|html|md|ya?ml|snap)$/.test(name))
       .map((name) => `${name} ${statSync(join(dataDir, name)).mtimeMs}`);
-  await run(() => assert.deepEqual(visibleFiles(), usersFiles));
+  const secret = 'a-secret-of-this-test';
+  await run(() => assert.deepEqual(visibleFiles(), usersFiles), secret);
   const afterFirstStart = withExtension();
-  await run(() => assert.deepEqual([visibleFiles(), withExtension()], [usersFiles, afterFirstStart]));
+  await run(() => assert.deepEqual([visibleFiles(), withExtension()], [usersFiles, afterFirstStart]), secret);
   assert.deepEqual([visibleFiles(), withExtension()], [usersFiles, afterFirstStart]);
   // This is the layout that Prettier expects by default.
   for (const name of ['dcache.json', 'raft/identity.json']) {
@@ -55,12 +56,23 @@ for (const text of ['*.csv\n', ''])
     skip,
   }, async () => {
     const { cwd, dataDir, visibleFiles, run } = createProject({ '.gitignore': text });
+    mkdirSync(join(cwd, 'backup'));
     // The node's own file is empty too, as after a power failure.
     mkdirSync(join(dataDir, 'raft'));
     writeFileSync(join(dataDir, 'raft', '.gitignore'), '');
     await run((password) => {
-      for (const name of visibleFiles())
-        assert.doesNotMatch(readFileSync(join(cwd, name), 'latin1'), new RegExp(`private value|${password}`), name);
+      const { key } = JSON.parse(readFileSync(join(dataDir, 'dcache.private/owner'), 'utf8')).questions;
+      // Git stores a link's target path, and not the file behind it.
+      for (const name of visibleFiles().filter((name) => lstatSync(join(cwd, name)).isFile()))
+        assert.doesNotMatch(
+          readFileSync(join(cwd, name), 'latin1'),
+          new RegExp(`private value|${password}|${key}`),
+          name,
+        );
+      assert.deepEqual(
+        visibleFiles().filter((name) => /^backup\/.*\//.test(name)),
+        [],
+      );
     });
     assert.equal(readFileSync(join(dataDir, '.gitignore'), 'utf8'), text);
   });

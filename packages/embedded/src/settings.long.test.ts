@@ -7,6 +7,8 @@ import { promisify } from 'node:util';
 import { clientBin, eventually, freePort, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { Application } from '#test/application.js';
 
+const secret = 'a-secret-of-all-instances';
+
 const folder = temporaryDirectory('dcache-settings-');
 
 const settings = Object.entries({
@@ -24,14 +26,20 @@ test('the settings of CONFIG SET reach a later node, and survive a flush and a s
   };
   const listen = `127.0.0.1:${await freePort()}`;
   const options = { backup: pathToFileURL(join(folder, 'backup')).href, notifyKeyspaceEvents: 'gK' };
-  const first = new Application(t, { ...options, listen });
+  const first = new Application(t, { ...options, listen, secret });
   assert.deepEqual(await first.call('CONFIG', 'GET', 'notify-*'), ['notify-keyspace-events', 'gK']);
   await Promise.all([
     ...settings.map((one) => first.call('CONFIG', 'SET', ...one)),
     first.call('FUNCTION', 'LOAD', library),
   ]);
   assert.deepEqual([await first.call('FCALL', 'one', '0'), await first.call('DBSIZE')], [1, 0]);
-  const later = new Application(t, { ...options, listen: `127.0.0.1:${await freePort()}`, peers: listen, expect: 0 });
+  const later = new Application(t, {
+    ...options,
+    listen: `127.0.0.1:${await freePort()}`,
+    peers: listen,
+    expect: 0,
+    secret,
+  });
   await check(later);
   await later.call('FUNCTION', 'FLUSH');
   await later.call('FLUSHALL');
@@ -110,13 +118,14 @@ test('at a start from the backup, only a changed option replaces what CONFIG SET
 
 test('readConsistency sets the level of reads, and an unknown level is refused', { skip: onlyInFullRun }, async (t) => {
   const listen = `127.0.0.1:${await freePort()}`;
-  const first = new Application(t, { listen, dataDir: join(folder, 'first'), readConsistency: 'local' });
+  const first = new Application(t, { listen, secret, dataDir: join(folder, 'first'), readConsistency: 'local' });
   await first.call('SET', 'key', 'value');
   const second = new Application(t, {
     listen: `127.0.0.1:${await freePort()}`,
     dataDir: join(folder, 'second'),
     peers: listen,
     expect: 0,
+    secret,
     readConsistency: 'local',
   });
   await second.call('SET', 'key', 'later');

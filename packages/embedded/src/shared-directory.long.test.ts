@@ -109,10 +109,14 @@ test('an empty secret and a wait for another process cause warnings', { skip: on
   assert.match(warnings.join(), /^secret is empty.*waiting for the lock/);
 });
 
-test('an empty backup key causes a warning', async (t) => {
-  const warnings: string[] = [];
-  await start(t, { backup: pathToFileURL(newDirectory()).href, backupKey: undefined }, warnings);
-  assert.match(warnings.join(), /backupKey is empty, so the backup is not encrypted/);
+test('an empty backup key is an error, and nothing is written to the backup', async () => {
+  const directory = newDirectory();
+  for (const backupKey of [undefined, '', [undefined, ' ']])
+    await assert.rejects(
+      embedRedis({ backup: pathToFileURL(directory).href, backupKey }),
+      /backupKey is empty.* or none/,
+    );
+  assert.deepEqual(readdirSync(directory), []);
 });
 
 test('dcache-client and the web UI reach a node by its data directory, with the secret only', async (t) => {

@@ -7,6 +7,8 @@ import { Redis, type RedisOptions } from 'ioredis';
 import { embedRedis } from '#test/embedded.js';
 import type { EmbeddedOptions, EmbeddedRedis } from '../index.js';
 
+const secret = 'a-secret-of-all-instances';
+
 async function start(t: TestContext, options: EmbeddedOptions = {}) {
   const warnings: string[] = [];
   const warn = (_: object, message: string) => void (message.includes('accelerate()') && warnings.push(message));
@@ -246,7 +248,7 @@ test('other clients work as before, and the application is told once', async (t)
 
 test('each instance of three reads in its thread, and sees every write that another one has acknowledged', async (t) => {
   const peers = await Promise.all([0, 1, 2].map(async () => `127.0.0.1:${await freePort()}`));
-  const instances = await Promise.all(peers.map((listen) => start(t, { listen, peers, expect: 3 })));
+  const instances = await Promise.all(peers.map((listen) => start(t, { listen, peers, expect: 3, secret })));
   for (const { client } of instances) await getsLocal(client);
   let local = 0;
   for (let count = 0; count < 150; count++) {

@@ -55,9 +55,9 @@ export function parseRunCommandLine(args: readonly string[], inheritedEnv: NodeJ
   const warn = (text: string): void => void warnings.push(text);
   const { loaded, direct } = expandSettings(flagArguments, inheritedEnv, warn);
   const environment = { ...inheritedEnv, ...loaded };
-  // An empty variable counts as not set.
+  // An empty variable counts as not set, but an empty backup key must not turn off encryption.
   const { DCACHE_SECRET: secret, ...otherVariables } = Object.fromEntries(
-    Object.entries(environment).filter(([, text]) => text),
+    Object.entries(environment).filter(([name, text]) => text || name === 'DCACHE_BACKUP_KEY'),
   );
   const fromEnvironment = readEnvironment(otherVariables, 'the environment', { name: 'dcache run', settings: flags });
   const values = new Map([...fromEnvironment.values, ...flagArguments]);

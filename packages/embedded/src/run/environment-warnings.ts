@@ -28,10 +28,6 @@ function settingWarnings({ environment, flagArguments }: WarningContext, dotenv:
     warnings.push(`.env is not loaded, so the node ignores ${ignored.join(', ')}; add --dotenv .env`);
   if (environment['DCACHE_SECRET'] === '' && !hasFlag('DCACHE_SECRET') && !environment['DCACHE_SECRET_FILE'])
     warnings.push('DCACHE_SECRET is empty, so it is ignored; provide a secret, or remove the variable');
-  if (environment['DCACHE_BACKUP_KEY']?.trim() === '' && !hasFlag('DCACHE_BACKUP_KEY'))
-    warnings.push(
-      'DCACHE_BACKUP_KEY is empty, so the backup is not encrypted; provide a key, or remove the variable if this is intended',
-    );
   return warnings;
 }
 

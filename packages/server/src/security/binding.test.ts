@@ -8,8 +8,13 @@ const key = 'a-key-for-serf-rpc';
 
 test('a port that other machines can reach needs its own secret', () => {
   const authTokenFile = '/tokens';
+  const certificate = { serverTlsCertFile: '/cert', serverTlsKeyFile: '/key' };
   for (const [options, message] of [
-    [{ addr: '0.0.0.0:9000' }, /^--addr binds to 0.0.0.0, .* without TLS or tokens; set .*--auth-token-file/],
+    [
+      { addr: '0.0.0.0:9000' },
+      /^--addr binds to 0.0.0.0, .* without authenticating its clients; set --auth-token-file/,
+    ],
+    [{ addr: '10.0.0.1:9000', ...certificate }, /^--addr binds to 10.0.0.1, .*--server-tls-ca-file/],
     [{ addr: '[::]:9000' }, /^--addr binds to ::, /],
     [{ serfRpc: '0.0.0.0:7373' }, /^--serf-rpc binds to 0.0.0.0, .* without a key.*; set --serf-rpc-auth/],
     // Tokens and TLS protect the client port only.
@@ -22,6 +27,7 @@ test('a port that other machines can reach needs its own secret', () => {
     {},
     { serfRpc: '127.0.0.1:7373' },
     { serfRpc: '[::1]:7373' },
+    { addr: '10.0.0.1:9000', ...certificate, serverTlsCaFile: '/ca' },
     { addr: '10.0.0.1:9000', authTokenFile, serfRpc: '127.0.0.1:7373' },
     { serfRpc: '0.0.0.0:7373', serfRpcAuth: key },
     { addr: '0.0.0.0:9000', serfRpc: '0.0.0.0:7373', insecure: true },

@@ -5,7 +5,7 @@ import type { ResolvedOptions } from '../settings/options.js';
 interface Binding {
   readonly flag: string;
   readonly host: string;
-  /** Whether the port has the protection that it needs. For `addr`, either TLS or tokens are enough. */
+  /** Whether the port has the protection that it needs. A server certificate is not enough, because it admits every client. */
   readonly isProtected: boolean;
   /** For error messages: the protection that the port needs, and the flags that enable it. */
   readonly protection: string;
@@ -14,17 +14,17 @@ interface Binding {
 
 /**
  * Checks that each port that other machines can reach is protected, unless `--insecure` is set. The node's main address
- * needs TLS or tokens, and the Serf RPC port needs its own key. Throws a `TypeError` that names the flag.
+ * needs tokens or a client CA, and the Serf RPC port needs its own key. Throws a `TypeError` that names the flag.
  */
 export function checkBindings(options: ResolvedOptions): void {
-  const { serfAddress, serfRpc, serfRpcAuth, serverTlsCertFile, authTokenFile, insecure } = options;
+  const { serfAddress, serfRpc, serfRpcAuth, serverTlsCaFile, authTokenFile, insecure } = options;
   const bindings: Binding[] = [
     {
       flag: 'addr',
       host: serfAddress.host,
-      isProtected: serverTlsCertFile !== undefined || authTokenFile !== undefined || options.token !== undefined,
-      protection: 'TLS or tokens',
-      flags: '--server-tls-cert-file and --server-tls-key-file, or --auth-token-file',
+      isProtected: serverTlsCaFile !== undefined || authTokenFile !== undefined || options.token !== undefined,
+      protection: 'authenticating its clients',
+      flags: '--auth-token-file or --server-tls-ca-file',
     },
   ];
   if (serfRpc)

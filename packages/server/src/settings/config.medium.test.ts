@@ -371,12 +371,13 @@ test('an invisible character does not move the data to another folder', async ()
     await assert.rejects(load(['--conf', await file('folder.yaml', `data-dir: ${folder}`)]), /line 1, column \d+ has/);
 });
 
-test('an empty backup key causes a warning', async () => {
-  const warningsOf = async (environment: NodeJS.ProcessEnv) =>
-    (await load(['--backup', 's3://bucket/p'], environment)).warnings.join();
-  assert.match(await warningsOf({ DCACHE_BACKUP_KEY: '' }), /DCACHE_BACKUP_KEY.*not encrypted/);
-  assert.equal(await warningsOf({ DCACHE_BACKUP_KEY: 'none' }), '');
-  assert.equal(await warningsOf({}), '');
+test('a backup key that would leave the backup unencrypted by mistake is an error', async () => {
+  const resolve = async (environment: NodeJS.ProcessEnv) =>
+    resolveOptions(toOptions((await load(['--backup', 's3://bucket/p'], environment)).effective));
+  await assert.rejects(resolve({ DCACHE_BACKUP_KEY: '' }), /--backup-key is empty.* or none/);
+  await assert.rejects(resolve({ DCACHE_BACKUP_KEY_FILE: '/key' }), /put the key itself in DCACHE_BACKUP_KEY/);
+  await resolve({ DCACHE_BACKUP_KEY: 'none' });
+  await resolve({});
 });
 
 test('the command serves all protocols unless a flag or a variable names one, or a port for Redis clients', async () => {

@@ -46,7 +46,6 @@ export async function loadConfiguration(
     ...(file?.warnings ?? []),
     ...placeholderWarnings,
     ...unitWarnings(effective),
-    emptyKeyWarning(effective),
     unusedDataDirWarning(effective),
     unusedTokenWarning(effective, { ...file?.variables, ...environment }),
   ].filter((warning) => warning !== undefined);
@@ -57,17 +56,6 @@ function unusedTokenWarning(effective: readonly EffectiveSetting[], variables: N
   const hasTokens = effective.some(({ setting, written }) => setting.name === 'auth-token-file' && written);
   if (hasTokens || !variables['DCACHE_TOKEN']) return undefined;
   return 'DCACHE_TOKEN applies only to dcache-client, so this server requires no token; to require one, use --auth-token-file';
-}
-
-/** Warns about an empty backup key, which a template produces when its secret is missing. */
-function emptyKeyWarning(effective: readonly EffectiveSetting[]): string | undefined {
-  const backup = effective.find(({ setting }) => setting.name === 'backup');
-  const key = effective.find(({ setting }) => setting.name === 'backup-key');
-  if (!backup?.written || !key || key.source === 'default') return undefined;
-  // The setting is a list, so a value with only commas and spaces is empty too.
-  const hasKey = /[^\s,]/.test(String(key.written ?? ''));
-  if (hasKey) return undefined;
-  return `--backup-key (${key.place}) is empty, so the backup is not encrypted; set a key, or remove the setting`;
 }
 
 /**

@@ -76,11 +76,10 @@ export function readEnvironment(
         `${where} has the unknown variable ${variable}; did you mean ${variableName(intendedSetting.name)}?`,
       );
     if (variable === 'DCACHE_BACKUP_KEY_FILE')
-      warnings.push(`${variable} does not encrypt the backup; put the key itself in DCACHE_BACKUP_KEY`);
-    else
-      warnings.push(
-        `the variable ${variable} is not a setting of ${program.name} and has no effect; ${program.name} --help lists the flags`,
-      );
+      throw new TypeError(`${where} has ${variable}, which is not supported; put the key itself in DCACHE_BACKUP_KEY`);
+    warnings.push(
+      `the variable ${variable} is not a setting of ${program.name} and has no effect; ${program.name} --help lists the flags`,
+    );
   }
   return {
     source: 'environment',

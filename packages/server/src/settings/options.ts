@@ -69,6 +69,7 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
   if (options.firstStartFile && !options.bootstrap)
     throw new TypeError('--first-start-file requires --bootstrap, because only the bootstrap node uses the file');
   checkBackup(filledOptions);
+  checkBackupKey(options);
   checkBootstrapExpect(filledOptions);
   checkIoThreads(filledOptions.ioThreads);
   return {
@@ -107,6 +108,14 @@ function withDefaults(options: ServerOptions): FilledOptions {
     if (!isUnset) filledOptions[option] = validateValue(setting, value);
   }
   return filledOptions as FilledOptions;
+}
+
+/** Rejects a key that is set but empty, which a template produces when its secret is missing. */
+function checkBackupKey({ backup, backupKey }: ServerOptions): void {
+  if (backup && backupKey !== undefined && !/[^\s,]/.test(String(backupKey)))
+    throw new TypeError(
+      `${settingName('backup-key')} is empty; set a key (openssl rand -base64 32), or none for an unencrypted backup`,
+    );
 }
 
 function checkBackup({ backup, backupRequired, backupMaxAgeMs }: FilledOptions): void {
