@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
-import { eventually, s3Env, startRealS3 } from '@dcache/testing';
+import { eventually, s3Env, startRealS3 } from '#testing';
 import { Bench, median, processorMs } from './cluster.mjs';
 import { ask } from './redis.mjs';
 

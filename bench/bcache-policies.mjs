@@ -1,8 +1,8 @@
 // Compares the eviction policies of bcache: `npm run bench -- bcache-policies`. Measures the cost of a set into a full
 // cache, and the hit ratios of a pool with more keys than fit. Exits with 1 if a set takes over three times that of `lru`.
 import { setImmediate } from 'node:timers/promises';
-import { SeededRandom } from '../packages/base/dist/index.js';
-import { createCache, MemoryHub } from '../packages/bcache/dist/index.js';
+import { SeededRandom } from '../src/base/index.ts';
+import { createCache, MemoryHub } from '../src/bcache/index.ts';
 
 const policies = ['lru', 's3fifo', 'w-tinylfu'];
 

@@ -7,7 +7,7 @@ import { pathToFileURL } from 'node:url';
 import { BentoCache, bentostore } from 'bentocache';
 import { memoryDriver } from 'bentocache/drivers/memory';
 import { LRUCache } from 'lru-cache';
-import { createCache } from '../packages/bcache/dist/index.js';
+import { createCache } from '../src/bcache/index.ts';
 
 const ttl = 3_600_000;
 const roomForAll = 100_000;

@@ -4,7 +4,6 @@
 // speed of the machine varies. Each line ends with the target of the project, and whether this run reached it.
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { freePort } from '@dcache/testing';
 import KeyvRedis from '@keyv/redis';
 import { BentoCache, bentostore } from 'bentocache';
 import { memoryDriver } from 'bentocache/drivers/memory';
@@ -12,7 +11,8 @@ import { redisDriver } from 'bentocache/drivers/redis';
 import { Cacheable, KeyvCacheableMemory } from 'cacheable';
 import { Keyv } from 'keyv';
 import { LRUCache } from 'lru-cache';
-import { createCache } from '../packages/bcache/dist/index.js';
+import { freePort } from '#testing';
+import { createCache } from '../src/bcache/index.ts';
 import { redisProgram } from './redis.mjs';
 
 const here = fileURLToPath(import.meta.url);

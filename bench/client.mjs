@@ -8,9 +8,9 @@ import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { Client } from '@dcache/client';
-import { eventually, freePort, turn, until } from '@dcache/testing';
 import { LRUCache } from 'lru-cache';
+import { Client } from '#client';
+import { eventually, freePort, turn, until } from '#testing';
 import { Bench, median } from './cluster.mjs';
 
 const { values } = parseArgs({

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort } from '#testing';
 
 const ownBin = join(dirname(fileURLToPath(import.meta.url)), '../packages/server/bin/dcache.js');
 

@@ -9,7 +9,7 @@
 import { existsSync, mkdtempSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { bundleReleased, released } from '../test/dist/integration/support/released.js';
+import { bundleReleased, released } from '../test/integration/support/released.ts';
 import { ownLib } from './aging/stores.mjs';
 import { Bench } from './cluster.mjs';
 import { startWorker } from './compare/calls.mjs';

@@ -8,8 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { freePort } from '@dcache/testing';
 import { Redis } from 'ioredis';
+import { freePort } from '#testing';
 
 const self = fileURLToPath(import.meta.url);
 const [role, json] = process.argv.slice(2);

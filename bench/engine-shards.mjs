@@ -6,9 +6,9 @@ import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { Client } from '@dcache/client';
-import { freePort } from '@dcache/testing';
 import { Cluster, Redis } from 'ioredis';
+import { Client } from '#client';
+import { freePort } from '#testing';
 import { Bench, median } from './cluster.mjs';
 import { startShards } from './redis.mjs';
 

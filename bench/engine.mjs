@@ -8,9 +8,9 @@ import { Agent, request } from 'node:http';
 import { connect, createServer } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { Client } from '@dcache/client';
-import { eventually, freePort } from '@dcache/testing';
 import { createClient } from 'redis';
+import { Client } from '#client';
+import { eventually, freePort } from '#testing';
 import { Bench, median } from './cluster.mjs';
 import { redisProgram } from './redis.mjs';
 
@@ -50,12 +50,12 @@ async function compare(rounds, ms) {
     const engine = ['--engine', `redis://127.0.0.1:${redis}`, '--resp', '--http', '--grpc', '--log-level', 'error'];
     await eventually('Redis answers', () => opened(redis, ends));
     bench.start(process.execPath, [
-      fileURLToPath(new URL('../packages/server/bin/dcache.js', import.meta.url)),
+      fileURLToPath(new URL('../src/bin/dcache.ts', import.meta.url)),
       ...['--addr', `127.0.0.1:${await freePort()}`, '--rpc-port', `${rpc}`, ...engine],
     ]);
     const own = await freePort();
     bench.start(process.execPath, [
-      fileURLToPath(new URL('../packages/server/bin/dcache.js', import.meta.url)),
+      fileURLToPath(new URL('../src/bin/dcache.ts', import.meta.url)),
       ...['--addr', `127.0.0.1:${await freePort()}`, '--rpc-port', `${own}`, '--bootstrap'],
       ...['--http', '--grpc', '--log-level', 'error'],
     ]);

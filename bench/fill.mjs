@@ -1,7 +1,7 @@
 // Fills a cluster through its Redis port, and waits until all nodes hold all keys.
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { eventually } from '@dcache/testing';
+import { eventually } from '#testing';
 
 /** Milliseconds until `count` requests are answered. Each connection sends one batch at a time. */
 export async function load(port, perBatch, count, request, connections = 8) {

@@ -7,8 +7,8 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { gunzipSync } from 'node:zlib';
-import { adaptationWorkloads, cacheWorkloads, exactLru, hitPercent, lateReadWorkloads } from '@dcache/testing';
 import { Redis } from 'ioredis';
+import { adaptationWorkloads, cacheWorkloads, exactLru, hitPercent, lateReadWorkloads } from '#testing';
 import { Bench, optionsOf } from './cluster.mjs';
 import { startRedis } from './redis.mjs';
 

@@ -2,10 +2,10 @@
 // the cost of reporting reads through the log.
 // Options: --seed 1   --count 20   --turnover 2 (the least number of seconds in which writes replace the whole cache)
 import { setTimeout as sleep } from 'node:timers/promises';
-import { GeneratedWorkload, hitPercent } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { ENTRY_OVERHEAD_BYTES, Store } from '../packages/store/dist/index.js';
-import { measuredStore } from '../packages/store/test/dist/measured-store.js';
+import { GeneratedWorkload, hitPercent } from '#testing';
+import { ENTRY_OVERHEAD_BYTES, Store } from '../src/store/index.ts';
+import { measuredStore } from '../src/store/test/measured-store.ts';
 import { Bench, optionsOf } from './cluster.mjs';
 
 const options = optionsOf({ seed: '1', count: '20', turnover: '2' });

@@ -5,7 +5,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { eventually } from '@dcache/testing';
+import { eventually } from '#testing';
 import { Bench, processorMs } from './cluster.mjs';
 import { command, load } from './fill.mjs';
 

@@ -10,10 +10,10 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
-import { exactLru, GeneratedWorkload, generatedCacheBytes, hitPercent } from '@dcache/testing';
-import { createCache } from '../packages/bcache/dist/index.js';
-import { Store } from '../packages/store/dist/index.js';
-import { measuredStore } from '../packages/store/test/dist/measured-store.js';
+import { exactLru, GeneratedWorkload, generatedCacheBytes, hitPercent } from '#testing';
+import { createCache } from '../src/bcache/index.ts';
+import { Store } from '../src/store/index.ts';
+import { measuredStore } from '../src/store/test/measured-store.ts';
 import { optionsOf } from './cluster.mjs';
 
 const { CONFORMANCE_DIR } = process.env;

@@ -5,7 +5,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { buildReleased, released } from '../test/dist/integration/support/released.js';
+import { buildReleased, released } from '../test/integration/support/released.ts';
 import { Bench, median } from './cluster.mjs';
 
 const { values } = parseArgs({

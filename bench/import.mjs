@@ -6,14 +6,14 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort } from '#testing';
 import { Bench } from './cluster.mjs';
 import { redisProgram } from './redis.mjs';
 
 const { keys = '10000000', nodes = '1' } = parseArgs({
   options: { keys: { type: 'string' }, nodes: { type: 'string' } },
 }).values;
-const binOf = (path) => fileURLToPath(new URL(`../packages/${path}`, import.meta.url));
+const binOf = (path) => fileURLToPath(new URL(`../src/${path}`, import.meta.url));
 const ask = (port, ...words) =>
   execFileSync('redis-cli', ['-p', `${port}`, ...words], { encoding: 'utf8', stdio: 'pipe' }).trim();
 

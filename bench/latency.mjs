@@ -1,6 +1,6 @@
 // The latency of three complete nodes in virtual time. Only network hops, syncs and timers count, so the figures are the same on every
 // machine. Options: --hop 0.35 (one-way delay in ms)   --sync 2 (ms)
-import { simulateLatency } from '@dcache/sim';
+import { simulateLatency } from '#sim';
 import { optionsOf } from './cluster.mjs';
 
 const options = optionsOf({ hop: '0.35', sync: '2' });

@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { eventually } from '@dcache/testing';
+import { eventually } from '#testing';
 import { Bench, median } from './cluster.mjs';
 import { ask, encoded, startRedis } from './redis.mjs';
 

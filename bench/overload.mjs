@@ -46,7 +46,7 @@ if (options.job) {
 }
 
 // Importing the test harness sets this variable, which makes large values slower.
-const { bundleReleased, released } = await import('../test/dist/integration/support/released.js');
+const { bundleReleased, released } = await import('../test/integration/support/released.ts');
 delete process.env.OVERWRITE_REUSED_MEMORY;
 
 const bench = new Bench();

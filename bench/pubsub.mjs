@@ -4,7 +4,7 @@
 // --rounds 5, --messages 30000 (for each round), --also PATH (the bin/dcache.js of another version)
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort } from '#testing';
 import { Bench, byRole, median, medianUs, optionsOf, output, processorUs } from './cluster.mjs';
 import { redisProgram } from './redis.mjs';
 

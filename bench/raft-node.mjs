@@ -2,8 +2,8 @@
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 
-const { DiskStorage, MemoryStorage, RaftNode } = await import('../packages/raft/dist/index.js');
-const { StreamTransport } = await import('../packages/raft/test/dist/stream-transport.js');
+const { DiskStorage, MemoryStorage, RaftNode } = await import('../src/raft/index.ts');
+const { StreamTransport } = await import('../src/raft/test/stream-transport.ts');
 
 /** Starts a node. Without a folder, its log is in memory. `dial(to, port)` connects it to the node with the id `to`. */
 export async function startNode(id, folder, options) {

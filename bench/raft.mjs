@@ -1,4 +1,4 @@
-// Measures durable writes of @dcache/raft alone. The leader and the proposers run in this thread, two followers in
+// Measures durable writes of #raft alone. The leader and the proposers run in this thread, two followers in
 // threads of their own, connected over TCP; all three logs are on the same disk. Prints writes per second, latency, and
 // processor time per write of the whole process. The reference is a plain write and sync of the disk. Options:
 // --seconds N (3) --rounds N (3) --bytes N (100) --proposers 1,64 --memory
@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
-import { until } from '@dcache/testing';
+import { until } from '#testing';
 import { startNode } from './raft-node.mjs';
 
 /** A state machine that only counts the entries. */

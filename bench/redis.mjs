@@ -1,7 +1,7 @@
 // Redis as the reference of a benchmark, and single commands for it and for dcache.
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort } from '#testing';
 
 /** The Redis server that every benchmark starts. */
 export const redisProgram = process.env.NEW_REDIS_SERVER || 'redis-server';

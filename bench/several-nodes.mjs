@@ -1,6 +1,6 @@
 // Runs several nodes in one process, for `growth-nodes.mjs`: the address to join, and their names. Prints their ports.
-import { freePort } from '@dcache/testing';
-import { Server } from '../packages/server/dist/index.js';
+import { freePort } from '#testing';
+import { Server } from '../src/server/index.ts';
 
 const [address, ...names] = process.argv.slice(2);
 const ports = await Promise.all(

@@ -9,8 +9,8 @@ import { parseArgs } from 'node:util';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
 import { startNode } from './raft-node.mjs';
 
-const { CacheStateMachine } = await import('../packages/state/dist/state-machine.js');
-const { CommandType, encodeLogEntry } = await import('../packages/protocol/dist/index.js');
+const { CacheStateMachine } = await import('../src/state/state-machine.ts');
+const { CommandType, encodeLogEntry } = await import('../src/protocol/index.ts');
 
 /** Processor time of this thread in milliseconds. */
 function threadMs() {

@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { freePort } from '@dcache/testing';
+import { freePort } from '#testing';
 import { Bench, median } from './cluster.mjs';
 
 const { values } = parseArgs({ options: { rounds: { type: 'string', default: '9' }, bin: { type: 'string' } } });

@@ -1,4 +1,4 @@
-// Measures @dcache/store, and compares each number with a reference from the same run:
+// Measures #store, and compares each number with a reference from the same run:
 //
 //   npm run bench -- store [speed] [overhead] [rss] [pause]     (default: all four; each takes about a minute)
 //
@@ -8,7 +8,7 @@ import { existsSync, openSync, readSync } from 'node:fs';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { fileURLToPath } from 'node:url';
 import { LRUCache } from 'lru-cache';
-import { ENTRY_OVERHEAD_BYTES, Store } from '../packages/store/dist/index.js';
+import { ENTRY_OVERHEAD_BYTES, Store } from '../src/store/index.ts';
 
 const KEY_BYTES = 16;
 const key = new Uint8Array(KEY_BYTES).fill(0x6b);

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { parseArgs } from 'node:util';
-import { Client } from '@dcache/client';
+import { Client } from '#client';
 import { Bench, median } from './cluster.mjs';
 
 const { values } = parseArgs({

@@ -47,7 +47,7 @@ const suites = [
     const folder = join(root, 'packages', name);
     return [
       { name, source: join(folder, 'src'), built: join(folder, 'dist') },
-      { name: `${name}/test`, source: join(folder, 'test'), built: join(folder, 'test/dist') },
+      { name: `${name}/test`, source: join(folder, 'test'), built: join(folder, 'test') },
     ];
   }),
   ...['integration', 'install'].map((name) => ({
@@ -118,7 +118,7 @@ if (process.argv.includes('--coverage')) {
   );
 }
 
-// Memory that is given back is overwritten at once, also in the programs that tests start (packages/base/src/bytes/reused-memory.ts).
+// Memory that is given back is overwritten at once, also in the programs that tests start (src/base/bytes/reused-memory.ts).
 process.env.OVERWRITE_REUSED_MEMORY = '1';
 
 // The gate always tests the same cases. The full run looks for new ones, and a failure prints its seed.
@@ -230,9 +230,9 @@ async function printSlowest() {
 /** The reporters of the user, or `spec`, and one that writes the durations of the files. */
 function reporters(title) {
   const count = (flag) => passedOn.filter((arg) => arg.startsWith(`${flag}=`)).length;
-  const spec = process.argv.includes('--coverage') ? new URL('test/coverage-reporter.mjs', import.meta.url) : 'spec';
+  const spec = process.argv.includes('--coverage') ? new URL('./test/coverage-reporter.mjs', import.meta.url) : 'spec';
   return [
-    `--test-reporter=${new URL('test/test-times.mjs', import.meta.url)}`,
+    `--test-reporter=${new URL('./test/test-times.mjs', import.meta.url)}`,
     `--test-reporter-destination=${join(folder, `${title}.times`)}`,
     ...(count('--test-reporter') === 0 ? [`--test-reporter=${spec}`] : []),
     ...(count('--test-reporter-destination') === 0 ? ['--test-reporter-destination=stdout'] : []),

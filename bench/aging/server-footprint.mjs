@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { eventually, freePort } from '@dcache/testing';
 import { Redis } from 'ioredis';
+import { eventually, freePort } from '#testing';
 import { Bench } from '../cluster.mjs';
 import { ask, startRedis } from '../redis.mjs';
 

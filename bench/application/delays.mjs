@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { eventually } from '@dcache/testing';
+import { eventually } from '#testing';
 
 /** A local address, to which packets are delayed. */
 export const delayedHost = '10.9.0.1';
@@ -17,7 +17,7 @@ const ip = (line) => execFileSync('ip', line.split(' '), { encoding: 'utf8', std
 export async function prepareDelays(bench, hopMs, syncMs) {
   if (ip('-o link show up') !== '') throw new Error('the delays need a new network namespace; omit --isolated');
   const [program, library, switchFile] = ['delay', 'delay.so', 'delayed'].map((name) => join(bench.folder, name));
-  const source = fileURLToPath(new URL('delay.c', import.meta.url));
+  const source = fileURLToPath(new URL('./delay.c', import.meta.url));
   const flags = ['-O2', `-DHOP_MS=${hopMs}`, `-DSYNC_MS=${syncMs}`, `-DSWITCH_FILE="${switchFile}"`, source];
   execFileSync('cc', [...flags, '-o', program]);
   execFileSync('cc', [...flags, '-shared', '-fPIC', '-o', library]);

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort } from '#testing';
 import { startWorker } from './calls.mjs';
 import { startEngineNodes } from './engine.mjs';
 import { hasEngine, hasProxy, isInProcess } from './scenarios.mjs';

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SeededRandom } from '@dcache/base';
+import { SeededRandom } from '#base';
 import { delayedHost, prepareDelays } from '../application/delays.mjs';
 import { Bench, processorMs } from '../cluster.mjs';
 import { serveCalls } from './calls.mjs';

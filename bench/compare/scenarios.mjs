@@ -1,5 +1,5 @@
 // Generates the scenarios of a seed.
-import { SeededRandom } from '@dcache/base';
+import { SeededRandom } from '#base';
 
 const scenarioCount = 33;
 const candidatesPerScenario = 300;

@@ -1,6 +1,6 @@
 // Generates the requests of a scenario, and sends them on a schedule.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SeededRandom } from '@dcache/base';
+import { SeededRandom } from '#base';
 import { crawl } from './crawl.mjs';
 
 /** A call that takes longer has failed, as far as the application's users are concerned. */

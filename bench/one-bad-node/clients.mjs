@@ -5,9 +5,9 @@ import { Agent, request } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { eventually } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { proxyArguments } from '../../test/dist/integration/support/failover-recipes.js';
+import { eventually } from '#testing';
+import { proxyArguments } from '../../test/integration/support/failover-recipes.ts';
 import { ownLib } from '../aging/stores.mjs';
 import { openBehindService, openGrpcClients } from './grpc-clients.mjs';
 

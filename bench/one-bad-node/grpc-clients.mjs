@@ -4,7 +4,7 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import grpc from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
-import { grpcOptions } from '../../test/dist/integration/support/failover-recipes.js';
+import { grpcOptions } from '../../test/integration/support/failover-recipes.ts';
 
 const pathOf = (file) => fileURLToPath(new URL(file, import.meta.url));
 const { Cache } = grpc.loadPackageDefinition(loadSync(pathOf('../../packages/protocol/proto/cache.proto'))).pb;

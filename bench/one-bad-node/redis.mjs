@@ -1,8 +1,8 @@
 // The reference: a Redis primary with two replicas, and a Sentinel on each of the three hosts.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { eventually } from '@dcache/testing';
 import { Redis } from 'ioredis';
+import { eventually } from '#testing';
 import { redisProgram } from '../redis.mjs';
 
 /** Sentinel's default is 30 s, which would be longer than the fault. */

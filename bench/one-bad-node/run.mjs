@@ -4,8 +4,8 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { eventually } from '@dcache/testing';
-import { Network } from '../../test/dist/chaos/network.js';
+import { eventually } from '#testing';
+import { Network } from '../../test/chaos/network.ts';
 import { ownLib } from '../aging/stores.mjs';
 import { Bench } from '../cluster.mjs';
 import { serveCalls } from '../compare/calls.mjs';
@@ -54,7 +54,7 @@ const ask = ({ address }, page) => fetch(`http://${address}:9200/-/${page}`);
 /** Creates three hosts. A node's `start` runs a program on its host and disk, and `kill` signals all of its programs. */
 async function createNodes(network) {
   const library = join(bench.folder, 'slow-disk.so');
-  execFileSync('cc', ['-shared', '-fPIC', '-o', library, fileURLToPath(new URL('slow-disk.c', import.meta.url))]);
+  execFileSync('cc', ['-shared', '-fPIC', '-o', library, fileURLToPath(new URL('./slow-disk.c', import.meta.url))]);
   const hosts = [await network.addHost(), await network.addHost(), await network.addHost()];
   return hosts.map((host, at) => {
     const [folder, slowDiskFile] = [join(bench.folder, `node${at}`), join(bench.folder, `slow${at}`)];

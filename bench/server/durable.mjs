@@ -1,7 +1,7 @@
 // Compares durable writes over gRPC: Set of dcache and Put of etcd. Three nodes each, the same disk, load from h2load,
 // one request at a time per connection.
 import { join } from 'node:path';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort } from '#testing';
 import { compare, h2loadCase, keyValue, need } from './load.mjs';
 
 export async function durable(bench, options) {

@@ -3,7 +3,7 @@
 // of Node.js.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort } from '#testing';
 import { compare, need, wrkCase } from './load.mjs';
 
 // The reference: the least that a cache with node:http has to do.

@@ -40,13 +40,13 @@ export async function bundleThread(build, common, built) {
     const small = { write: false, minifyWhitespace: true };
     return (await build({ ...common, entryPoints: [built(file)], ...small, ...options })).outputFiles[0].text;
   };
-  const writer = Buffer.from(await textOf('raft/dist/disk/write-worker.js', { format: 'esm' })).toString('base64');
+  const writer = Buffer.from(await textOf('raft/disk/write-worker.ts', { format: 'esm' })).toString('base64');
   const lua = readFileSync(built('lua/dist/lua.wasm')).toString('base64');
   const page = readdirSync(built('server/page')).map((name) => [
     name,
     readFileSync(built(`server/page/${name}`), 'utf8'),
   ]);
-  const code = await textOf('embedded/dist/thread.js', {
+  const code = await textOf('embedded/thread.ts', {
     format: 'cjs',
     define: { 'import.meta.url': '"file:///dcache/embedded.js"' },
     plugins: [

@@ -16,23 +16,23 @@ const built = (path) => join(root, 'packages', path);
 
 /** The modules that programs can import: name after `dcache/` -> file. */
 const libraries = {
-  index: built('all/dist/index.js'),
-  server: built('server/dist/index.js'),
-  testing: built('server/dist/solo/testing.js'),
-  embedded: built('embedded/dist/index.js'),
-  client: built('client/dist/index.js'),
-  bcache: built('bcache/dist/index.js'),
-  'bcache-keyv': built('bcache/dist/adapters/keyv.js'),
-  'bcache-fastify': built('bcache/dist/adapters/fastify.js'),
-  'bcache-next': built('bcache/dist/adapters/next.js'),
-  'bcache-redis': built('bcache/dist/adapters/redis.js'),
-  'bcache-rate-limit': built('bcache/dist/adapters/rate-limit.js'),
+  index: built('all/index.ts'),
+  server: built('server/index.ts'),
+  testing: built('server/solo/testing.ts'),
+  embedded: built('embedded/index.ts'),
+  client: built('client/index.ts'),
+  bcache: built('bcache/index.ts'),
+  'bcache-keyv': built('bcache/adapters/keyv.ts'),
+  'bcache-fastify': built('bcache/adapters/fastify.ts'),
+  'bcache-next': built('bcache/adapters/next.ts'),
+  'bcache-redis': built('bcache/adapters/redis.ts'),
+  'bcache-rate-limit': built('bcache/adapters/rate-limit.ts'),
 };
 const programs = {
   'dcache-bin': built('server/bin/dcache.js'),
   'dcache-client-bin': built('client/bin/dcache-client.js'),
   'healthcheck-bin': built('server/bin/healthcheck.js'),
-  'io-worker': built('server/dist/io/io-worker.js'),
+  'io-worker': built('server/io/io-worker.ts'),
 };
 
 for (const file of Object.values({ ...libraries, ...programs }))
@@ -187,12 +187,12 @@ await bundleThread(build, common, built);
 // The edge runtime of Next.js cannot load the chunks that the other modules share.
 await build({
   ...common,
-  entryPoints: { 'bcache-next-edge': built('bcache/dist/adapters/next-edge.js') },
+  entryPoints: { 'bcache-next-edge': built('bcache/adapters/next-edge.ts') },
   format: 'esm',
 });
 
 // The worker thread of the log gets a bundle of its own, without the rest of the server.
-await build({ ...common, entryPoints: { 'write-worker': built('raft/dist/disk/write-worker.js') }, format: 'esm' });
+await build({ ...common, entryPoints: { 'write-worker': built('raft/disk/write-worker.ts') }, format: 'esm' });
 
 const asCommonJs = {
   ...common,
@@ -211,17 +211,17 @@ await build({ ...asCommonJs, ...testing });
  * The adapters of bcache do the same, so that `instanceof` works for a cache and its errors.
  */
 function partsOnce({ onResolve, onLoad }) {
-  const files = { dcache: './server-on-demand.cjs', '@dcache/client': './client.cjs', bcache: './bcache.cjs' };
+  const files = { dcache: './server-on-demand.cjs', '#client': './client.cjs', bcache: './bcache.cjs' };
   const adapters = dirname(libraries['bcache-keyv']);
   onResolve({ filter: /^\.\.\/(cache|errors|api\/namespace|rate-limit\/counters)\.js$/ }, ({ importer }) =>
     dirname(importer) === adapters ? { path: files.bcache, external: true } : undefined,
   );
-  // bcache exports only this class of @dcache/base. An adapter gets its own copy of the other exports that it uses.
+  // bcache exports only this class of #base. An adapter gets its own copy of the other exports that it uses.
   onResolve({ filter: /^@dcache\/base$/ }, ({ path, importer }) =>
     dirname(importer) === adapters ? { path, namespace: 'adapter' } : undefined,
   );
   onLoad({ filter: /./, namespace: 'adapter' }, () => ({
-    contents: "export * from '@dcache/base'; export { ArgumentError } from 'bcache';",
+    contents: "export * from '#base'; export { ArgumentError } from 'bcache';",
     resolveDir: adapters,
   }));
   onResolve({ filter: /^bcache$/, namespace: 'adapter' }, () => ({ path: files.bcache, external: true }));
@@ -259,9 +259,9 @@ const { outside } = bundleTypes({
     dcache: index('server'),
     bcache: index('bcache'),
     'dcache/embedding/application': built('server/dist/embedding/application.d.ts'),
-    '@dcache/grpc/client': built('grpc/dist/client/index.d.ts'),
-    '@dcache/redis/thread': built('redis/dist/thread.d.ts'),
-    '@dcache/protocol/commands': built('protocol/dist/commands.d.ts'),
+    '#grpc/client': built('grpc/dist/client/index.d.ts'),
+    '#redis/thread': built('redis/dist/thread.d.ts'),
+    '#protocol/commands': built('protocol/dist/commands.d.ts'),
     ...Object.fromEntries(
       ['backup', 'base', 'client', 'grpc', 'lua', 'mux', 'protocol', 'raft', 'redis', 'serf', 'state', 'store'].map(
         (name) => [`@dcache/${name}`, index(name)],

@@ -1,4 +1,4 @@
-// Generates packages/protocol/src/gen from packages/protocol/proto. Needs `protoc` (Debian: protobuf-compiler).
+// Generates src/protocol/gen from packages/protocol/proto. Needs `protoc` (Debian: protobuf-compiler).
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
 const source = join(root, 'packages/protocol/proto');
-const target = join(root, 'packages/protocol/src/gen');
+const target = join(root, 'src/protocol/gen');
 rmSync(target, { recursive: true, force: true });
 mkdirSync(target, { recursive: true });
 const run = spawnSync(

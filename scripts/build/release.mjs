@@ -60,7 +60,7 @@ ${flags.includes('--dry-run') ? 'No tag was created' : `The tag ${tag} was creat
 
 /** If several commits have the same version, the last one gets the tag. A shallow clone may not have the commits. */
 async function tagEarlierReleases() {
-  const { releasedVersions } = await import('../../test/dist/integration/support/released.js');
+  const { releasedVersions } = await import('../../test/integration/support/released.ts');
   const exists = (name) => spawnSync('git', ['cat-file', '-e', name]).status === 0;
   for (const [commit, earlier] of Object.entries(releasedVersions))
     if (exists(commit) && !exists(`refs/tags/v${earlier}`))

@@ -1,7 +1,7 @@
 // `npm run screenshot`: writes docs/overview.png, the web UI of three nodes under load. CHROMIUM names the browser.
 import { fileURLToPath } from 'node:url';
 import { chromium } from 'playwright-core';
-import { Cluster, http } from '../../test/dist/integration/support/harness.js';
+import { Cluster, http } from '../../test/integration/support/harness.ts';
 
 /** Long enough to draw the charts. */
 const loadMs = 60_000;

@@ -12,75 +12,45 @@ const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
 /** The arrows in ARCHITECTURE.md: package -> the workspace packages that it may import. */
 const arrows = {
   base: [],
-  testing: ['@dcache/base'],
-  raft: ['@dcache/base'],
-  serf: ['@dcache/base'],
-  store: ['@dcache/base'],
-  mux: ['@dcache/base'],
-  grpc: ['@dcache/base'],
-  protocol: ['@dcache/base'],
-  lua: ['@dcache/base'],
-  state: ['@dcache/base', '@dcache/raft', '@dcache/store', '@dcache/protocol'],
-  backup: ['@dcache/base', '@dcache/protocol', '@dcache/state'],
-  redis: ['@dcache/base', '@dcache/store', '@dcache/protocol', '@dcache/state', '@dcache/lua'],
-  server: [
-    '@dcache/base',
-    '@dcache/raft',
-    '@dcache/serf',
-    '@dcache/store',
-    '@dcache/mux',
-    '@dcache/grpc',
-    '@dcache/protocol',
-    '@dcache/state',
-    '@dcache/redis',
-    '@dcache/backup',
-  ],
-  embedded: [
-    '@dcache/base',
-    '@dcache/raft',
-    '@dcache/store',
-    '@dcache/protocol',
-    '@dcache/state',
-    '@dcache/redis',
-    '@dcache/backup',
-    'dcache',
-  ],
-  client: ['@dcache/base', '@dcache/grpc', '@dcache/protocol', '@dcache/backup'],
-  bcache: ['@dcache/base', '@dcache/serf'],
-  all: ['dcache', '@dcache/client', 'bcache'],
-  sim: [
-    '@dcache/base',
-    '@dcache/raft',
-    '@dcache/store',
-    '@dcache/grpc',
-    '@dcache/state',
-    '@dcache/protocol',
-    'bcache',
-    'dcache',
-    '@dcache/client',
-  ],
+  testing: ['#base'],
+  raft: ['#base'],
+  serf: ['#base'],
+  store: ['#base'],
+  mux: ['#base'],
+  grpc: ['#base'],
+  protocol: ['#base'],
+  lua: ['#base'],
+  state: ['#base', '#raft', '#store', '#protocol'],
+  backup: ['#base', '#protocol', '#state'],
+  redis: ['#base', '#store', '#protocol', '#state', '#lua'],
+  server: ['#base', '#raft', '#serf', '#store', '#mux', '#grpc', '#protocol', '#state', '#redis', '#backup'],
+  embedded: ['#base', '#raft', '#store', '#protocol', '#state', '#redis', '#backup', 'dcache'],
+  client: ['#base', '#grpc', '#protocol', '#backup'],
+  bcache: ['#base', '#serf'],
+  all: ['dcache', '#client', 'bcache'],
+  sim: ['#base', '#raft', '#store', '#grpc', '#state', '#protocol', 'bcache', 'dcache', '#client'],
 };
 /** Entry points other than the index, and the packages that may import each of them. */
 const entries = {
   'dcache/simulation': ['sim'],
-  '@dcache/raft/testing': ['sim'],
-  '@dcache/grpc/client': ['client'],
-  '@dcache/client/simulation': ['sim'],
-  '@dcache/protocol/commands': ['state', 'backup', 'redis', 'server', 'embedded'],
-  '@dcache/base/local-nodes': ['embedded', 'client'],
-  '@dcache/base/sync-file': ['raft', 'serf', 'backup', 'bcache', 'client'],
-  '@dcache/base/text-file': ['server', 'embedded', 'client'],
-  '@dcache/base/data-directory': ['raft', 'serf', 'backup', 'server', 'embedded', 'client'],
-  '@dcache/redis/thread': ['server', 'embedded'],
+  '#raft/testing': ['sim'],
+  '#grpc/client': ['client'],
+  '#client/simulation': ['sim'],
+  '#protocol/commands': ['state', 'backup', 'redis', 'server', 'embedded'],
+  '#base/local-nodes': ['embedded', 'client'],
+  '#base/sync-file': ['raft', 'serf', 'backup', 'bcache', 'client'],
+  '#base/text-file': ['server', 'embedded', 'client'],
+  '#base/data-directory': ['raft', 'serf', 'backup', 'server', 'embedded', 'client'],
+  '#redis/thread': ['server', 'embedded'],
   'dcache/embedding/application': ['embedded'],
   'dcache/embedding/command-line': ['embedded'],
   'dcache/embedding/worker': ['embedded'],
 };
 /** Entry points that only the tests of these packages may import. */
 const testEntries = {
-  '@dcache/grpc/client': ['server'],
-  '@dcache/raft/testing': ['server'],
-  '@dcache/state/testing': ['redis', 'server'],
+  '#grpc/client': ['server'],
+  '#raft/testing': ['server'],
+  '#state/testing': ['redis', 'server'],
 };
 /**
  * Rules of connections that exist once, for the main thread and for I/O threads: the constructor of what applies them, and the
@@ -97,51 +67,51 @@ const single = [
   {
     what: 'what a gossip tag means',
     pattern: /^(?!\s*(\/?\*|\/\/)).*(\.tags\b|\btags\??\.\w|\btags [,}]|[{,] tags,|setTags\(\{)/,
-    home: 'packages/server/src/members/announcement.ts',
+    home: 'src/server/members/announcement.ts',
   },
   {
     what: 'whether an entry has expired',
     pattern: /expiresAtMs\b.{0,9} [!=]== 0 (&&|\|\|).*[<>]/,
-    home: 'packages/store/src/expiry/has-expired.ts',
+    home: 'src/store/expiry/has-expired.ts',
   },
   {
     what: 'how a list is read from bytes',
     pattern: /for \(let \w+ = reader\.varint\(\)/,
-    home: 'packages/base/src/bytes/bytes.ts',
+    home: 'src/base/bytes/bytes.ts',
   },
   {
     what: 'the name of a key',
     pattern: /Buffer\.from\((\w+)\.buffer, \1\.byteOffset, \1\.length\)\.toString\('latin1'\)/,
-    home: 'packages/state/src/key-name.ts',
+    home: 'src/state/key-name.ts',
   },
   {
     what: 'which time to live a write gets by default',
     pattern: /\bwithDefaultTtl\((?!command: |write, )/,
-    home: 'packages/server/src/group/request-gate.ts',
+    home: 'src/server/group/request-gate.ts',
   },
   {
     what: 'how a node starts and stops',
     pattern: /\bnew Security\(|\bdescribeTakenPorts\((?!$|error: )/,
-    home: 'packages/server/src/lifecycle/lifecycle.ts',
+    home: 'src/server/lifecycle/lifecycle.ts',
   },
   {
     what: 'how a write gets a promise',
     pattern: /new Promise\b.*\.submit\(|commandBytes\(\w+\), resolve\b/,
-    home: 'packages/server/src/log/write-receiver.ts',
+    home: 'src/server/log/write-receiver.ts',
   },
   {
     what: 'how a node describes itself',
     pattern: /\bnodeMetrics\((?!$)|\boverview\(\{/,
-    home: 'packages/server/src/lifecycle/diagnostics.ts',
+    home: 'src/server/lifecycle/diagnostics.ts',
   },
 ];
 /** Shared test helpers. Only tests may import them. */
-const helpers = '@dcache/testing';
+const helpers = '#testing';
 /** Names of test support, which belongs in the folder `test` of its package. */
 const support = /(^|\/)(tests?|testing)\/|\.test\.(?!ts$)|\.helpers?\./;
 /** What would also affect the other fast tests, which run in the same process. */
 const affectsProcess = /^(test\.)?(before|after)(Each)?\(|^mock\.timers|syncBuiltinESMExports/;
-const ours = new Set([...Object.values(arrows).flat(), '@dcache/client', helpers]);
+const ours = new Set([...Object.values(arrows).flat(), '#client', helpers]);
 const faults = [];
 
 /** Returns the folders in `src` that a package does not publish: "!dist/build" in `files` excludes src/build. */

@@ -37,7 +37,7 @@ export function againstOrder(name, file, target) {
   const importer = file.replaceAll(sep, '/');
   const imported = posix.join(posix.dirname(importer), target).replace(/\.js$/, '.ts');
   if (importer.startsWith('core/') && !imported.startsWith('core/'))
-    return 'a core is pure, and may import only its own files and @dcache/base';
+    return 'a core is pure, and may import only its own files and #base';
   if (orders[name] === undefined || importer === 'index.ts' || importer === 'simulation.ts') return undefined;
   const order = orderOf(name);
   const [from, to] = [partOf(order, importer), partOf(order, imported)];

@@ -1,8 +1,8 @@
 // Runs under qemu-user: an embedded node with its log, Lua, and a restart. The emulation keeps the memory order of its host.
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { embedRedis } from '@dcache/embedded';
 import { Redis } from 'ioredis';
+import { embedRedis } from '#embedded';
 
 assert.equal(process.arch, 'arm64');
 const dataDir = mkdtempSync('data-');

@@ -25,7 +25,7 @@ export async function runInGuest(work, args, buildsImages) {
   if (process.getuid?.() !== 0 || !existsSync('/usr/lib/uml/modules'))
     throw new Error('without a Docker engine, this needs root and the Debian packages debootstrap and user-mode-linux');
   if (!existsSync(join(work, 'disk.img'))) {
-    run('unshare', ['--mount', fileURLToPath(new URL('make-guest.sh', import.meta.url)), process.execPath], work);
+    run('unshare', ['--mount', fileURLToPath(new URL('./make-guest.sh', import.meta.url)), process.execPath], work);
     renameSync(join(work, 'base.tar'), join(share, 'base.tar'));
   }
   if (buildsImages) prepareStandIn(work, share);
@@ -79,6 +79,6 @@ function prepareStandIn(work, share) {
 
 function precompile(source) {
   const [compile] = /npx tsc -b[\w /.]+/.exec(readFileSync(join(source, 'Dockerfile'), 'utf8'));
-  const pack = 'tar --remove-files -cf ../stand-in/compiled.tar packages/*/dist packages/*/test/dist';
+  const pack = 'tar --remove-files -cf ../stand-in/compiled.tar packages/*/dist packages/*/test';
   run('sh', ['-c', `${compile} && ${pack}`], source);
 }

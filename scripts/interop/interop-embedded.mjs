@@ -44,7 +44,7 @@ const files = {
   'platform.mjs': textOf('test/programs/platform/platform.mjs'),
   'long-scenarios.mjs': textOf('test/programs/platform/long-scenarios.mjs'),
   'application.mjs': textOf('test/programs/platform/application.mjs'),
-  'network.mjs': `export { Network } from ${JSON.stringify(new URL('../../test/dist/chaos/network.js', import.meta.url))};`,
+  'network.mjs': `export { Network } from ${JSON.stringify(new URL('../../test/chaos/network.ts', import.meta.url))};`,
   'late-dns.cjs': textOf('test/programs/late-dns.cjs'),
   'script.mjs': `import { embedRedis } from 'dcache/embedded';
     import { connect } from 'node:net';
@@ -71,7 +71,7 @@ if (process.argv[2] === '--platform') {
   });
   process.exit(status ?? 1);
 }
-// The tests of `packages/embedded` cover the subjects of the second list without the example applications.
+// The tests of `src/embedded` cover the subjects of the second list without the example applications.
 const tests = [
   'fake-timers',
   'accelerate',

@@ -9,7 +9,7 @@ import { cpSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort } from '#testing';
 import { checkDeployment, deploymentFiles, keepRelease } from './next-deployment.mjs';
 import { siteFiles } from './next-site.mjs';
 import { installPacked, isInstallOnly, run, writeFiles } from './packed.mjs';
@@ -93,7 +93,7 @@ let passed = 0;
 try {
   folder = installPacked('next', common, ['next@16', 'react@19', 'react-dom@19']);
   if (!isInstallOnly) {
-    const test = [join(recipe, '../../../scripts/test.mjs'), 'packages/bcache/src/adapters/next-isr.medium.test.ts'];
+    const test = [join(recipe, '../../../scripts/test.mjs'), 'src/bcache/adapters/next-isr.medium.test.ts'];
     run(process.execPath, test, folder, { NEXT_DIR: folder, NODE_TEST_CONTEXT: undefined });
   }
   const chosen = process.argv.includes('--quick') ? { recipe: apps.recipe } : apps;

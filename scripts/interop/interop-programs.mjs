@@ -4,7 +4,7 @@
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { clientBin, dcacheBin, eventually, forceIoThreads, freePort } from '@dcache/testing';
+import { clientBin, dcacheBin, eventually, forceIoThreads, freePort } from '#testing';
 import { freePortFiles, installPacked, isInstallOnly, run } from './packed.mjs';
 
 forceIoThreads();

@@ -8,8 +8,8 @@ import { dirname, join, resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { eventually, freePort } from '@dcache/testing';
 import { parseAllDocuments } from 'yaml';
+import { eventually, freePort } from '#testing';
 import { installPacked, isInstallOnly, run } from './packed.mjs';
 import { underRequests } from './under-requests.mjs';
 
@@ -130,7 +130,7 @@ async function nestjs() {
 }
 
 async function redis() {
-  const { startRedis } = await import(join(root, 'packages/server/dist/solo/testing.js'));
+  const { startRedis } = await import(join(root, 'src/server/solo/testing.ts'));
   const server = await startRedis();
   const servers = await Promise.all([0, 1].map(() => serve('redis/server.mjs', { PORT: 0, REDIS_URL: server.url })));
   edit('redis/server.mjs', 'made by', 'built by');

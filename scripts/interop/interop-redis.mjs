@@ -8,7 +8,7 @@ import { spawn } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { dcacheBin, forceIoThreads, freePort } from '@dcache/testing';
+import { dcacheBin, forceIoThreads, freePort } from '#testing';
 import { downloadSource, run } from './debian-source.mjs';
 
 forceIoThreads();
@@ -122,7 +122,7 @@ try {
   process.exit(process.env.DCACHE_CI ? 1 : 0);
 }
 
-const excluded = readFileSync(new URL('interop-redis.txt', import.meta.url), 'utf8')
+const excluded = readFileSync(new URL('./interop-redis.txt', import.meta.url), 'utf8')
   .split('\n')
   .filter((line) => line !== '' && !line.startsWith('#'));
 if (process.argv.includes('--quick')) excluded.push('/[Ff]uzz|[Ss]tress');

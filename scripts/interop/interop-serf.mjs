@@ -1,8 +1,8 @@
-// Runs the conformance list of packages/serf/README.md: real Serf agents and our nodes in one pool on the loopback
+// Runs the conformance list of src/serf/README.md: real Serf agents and our nodes in one pool on the loopback
 // interface. The `serf` program must be on the PATH. Takes about five minutes; `--quick` skips the checks with long
 // waits. Exits with 1 if a check fails.
-import { hasSerf } from '../../packages/serf/test/dist/interop/lab.js';
-import { runSuite } from '../../packages/serf/test/dist/interop/suite.js';
+import { hasSerf } from '../../src/serf/test/interop/lab.ts';
+import { runSuite } from '../../src/serf/test/interop/suite.ts';
 
 if (!(await hasSerf())) {
   console.error('the serf program is not on the PATH (on Debian: apt install serf)');

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort } from '#testing';
 import { checkSite } from './next-site.mjs';
 import { underRequests } from './under-requests.mjs';
 

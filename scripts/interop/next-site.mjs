@@ -1,6 +1,6 @@
 // The parts of an ordinary Next.js site for which Next.js bundles the cache handlers again: middleware or a proxy, an edge
 // route, and instrumentation.
-import { eventually } from '@dcache/testing';
+import { eventually } from '#testing';
 
 /** `interceptor` is `middleware`, which runs in the edge runtime, or `proxy`, which runs in Node.js. */
 export function siteFiles({ interceptor, hasEdgeRoute }, bundler) {

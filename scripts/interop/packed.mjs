@@ -5,7 +5,7 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, 
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { copyWorkspace } from '@dcache/testing';
+import { copyWorkspace } from '#testing';
 import { npmInstall } from './npm-install.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
@@ -13,8 +13,8 @@ const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
 /** Pins the libraries and their dependencies, so that a new release of one cannot fail an unrelated change. */
 const publishedBefore = '2026-12-27';
 
-const helperText = (name) => readFileSync(join(root, 'packages/testing/dist', name), 'utf8');
-/** `freePort` of `@dcache/testing` for an installed folder, so that all tests share their reservations. */
+const helperText = (name) => readFileSync(join(root, 'src/testing', name), 'utf8');
+/** `freePort` of `#testing` for an installed folder, so that all tests share their reservations. */
 export const freePortFiles = {
   'free-port.mjs': helperText('free-port.js').replace('./reserved-ports.js', './reserved-ports.mjs'),
   'reserved-ports.mjs': helperText('reserved-ports.js'),

@@ -9,7 +9,7 @@
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 
-const { judgeHistory, parseHistory } = await import('../../packages/sim/dist/checker/recorded.js').catch((error) => {
+const { judgeHistory, parseHistory } = await import('../../src/sim/checker/recorded.ts').catch((error) => {
   if (error.code !== 'ERR_MODULE_NOT_FOUND') throw error;
   console.error('not built: run npm run build');
   process.exit(2);

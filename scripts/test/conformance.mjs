@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
 const built = join(root, 'packages', 'raft', 'test', 'dist', 'conformance', 'run.js');
 if (!existsSync(built)) {
-  console.error('packages/raft is not built: run npm run build');
+  console.error('src/raft is not built: run npm run build');
   process.exit(2);
 }
 const { runScripts, differenceText } = await import(built);

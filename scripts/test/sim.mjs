@@ -40,7 +40,7 @@ const {
   simulateCapacity,
   simulateFailover,
   stallRuns,
-} = await import('../../packages/sim/dist/index.js').catch((error) => {
+} = await import('../../src/sim/index.ts').catch((error) => {
   if (error.code !== 'ERR_MODULE_NOT_FOUND') throw error;
   console.error('not built: run npm run build');
   process.exit(2);

@@ -41,7 +41,7 @@ async function succeeds(...args) {
 for (;;) {
   const changed = nextChange();
   // The steps of `npm run build`.
-  if ((await succeeds('node_modules/typescript/bin/tsc', '-b')) && (await succeeds('packages/lua/dist/build/main.js')))
+  if ((await succeeds('node_modules/typescript/bin/tsc', '-b')) && (await succeeds('src/lua/build/main.ts')))
     await succeeds('scripts/test.mjs', ...process.argv.slice(2));
   console.log('\nWaiting for changes. Press Ctrl+C to exit.');
   await changed;

@@ -6,7 +6,7 @@ export const aheadBugs = [
     story: 'a leader counts its own unwritten entries, and replies while only a minority has stored them',
     check: 'committed-on-a-quorum',
     options: { size: 3 },
-    file: 'raft/dist/core/replication.js',
+    file: 'raft/core/replication.ts',
     edits: [
       [
         'state.acknowledge(state.id, first + positioned.length - 1);',
@@ -17,7 +17,7 @@ export const aheadBugs = [
   {
     name: 'keeps-a-log-behind-its-snapshot',
     story: 'after a crash, a node continues a log that ends before its own snapshot',
-    file: 'raft/dist/disk/disk-storage.js',
+    file: 'raft/disk/disk-storage.ts',
     edits: [['if (this.term(metadata.index) === metadata.term)', 'if (true)']],
   },
 ].map((bug) => ({ ...bug, simulation: 'ahead' }));
@@ -38,28 +38,28 @@ const limitBugs = [
     story: 'the state outgrows the space for its snapshot',
     edits: [[' || this.isSuspended', '']],
   },
-].map((bug) => ({ ...bug, file: 'raft/dist/core/apply-limit.js', test: 'raft/dist/core/apply-limit.test.js' }));
+].map((bug) => ({ ...bug, file: 'raft/core/apply-limit.ts', test: 'raft/core/apply-limit.test.ts' }));
 
 const spaceBugs = [
   {
     name: 'snapshot-waits-for-the-log',
     story: 'a snapshot waits for the log, which waits for the space that only the snapshot can free',
-    file: 'raft/dist/snapshot/compactor.js',
+    file: 'raft/snapshot/compactor.ts',
     edits: [['const file = await', 'await storage.append([], undefined); const file = await']],
   },
   {
     name: 'keeps-files-written-late',
     story: 'entries that were written after their compaction fill the disk',
-    file: 'raft/dist/disk/disk-storage.js',
+    file: 'raft/disk/disk-storage.ts',
     edits: [['if (last >= this.firstIndex())', 'if (last < this.firstIndex()) return;']],
   },
   {
     name: 'starts-without-freeing-the-log',
     story: 'a start waits for the space that the obsolete log occupies',
-    file: 'raft/dist/disk/disk-storage.js',
+    file: 'raft/disk/disk-storage.ts',
     edits: [['this.#segments.removeUpTo(metadata.index);', '']],
   },
-].map((bug) => ({ ...bug, test: 'raft/dist/slow-disk.waiting.test.js' }));
+].map((bug) => ({ ...bug, test: 'raft/slow-disk.waiting.test.ts' }));
 
 /** The simulation has small entries, and frees each full disk in the end, so tests must find these. */
 export const aheadTestBugs = [...limitBugs, ...spaceBugs];

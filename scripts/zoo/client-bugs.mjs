@@ -1,8 +1,8 @@
 // Bugs in how the client treats a server that stalls (docs/design/protocols.md#a-server-that-stalls). Each names the
-// episode of `packages/sim/src/client/run.ts` that finds it.
-const detector = 'client/dist/connection/stall-detector.js';
-const link = 'client/dist/connection/link.js';
-const uploadRate = 'grpc/dist/client/upload-rate.js';
+// episode of `src/sim/client/run.ts` that finds it.
+const detector = 'client/connection/stall-detector.ts';
+const link = 'client/connection/link.ts';
+const uploadRate = 'grpc/client/upload-rate.ts';
 
 export const clientBugs = [
   {
@@ -44,7 +44,7 @@ export const clientBugs = [
     name: 'never-returns',
     story: 'a repaired node gets no calls',
     episode: 'a bad node',
-    file: 'client/dist/connection/topology.js',
+    file: 'client/connection/topology.ts',
     edits: [['link.probeIfDue();', ';']],
   },
   {
@@ -135,14 +135,14 @@ export const clientBugs = [
     name: 'reuses-an-expired-session',
     story: 'the first write after a pause fails if it has to move',
     episode: 'an idle session',
-    file: 'client/dist/connection/session.js',
+    file: 'client/connection/session.ts',
     edits: [['nowMs - this.#usedAtMs > this.#maxIdleMs', 'false']],
   },
   {
     name: 'moves-a-write-to-a-new-session',
     story: 'a write that has moved is applied twice',
     episode: 'late copies',
-    file: 'client/dist/connection/retry-rule.js',
+    file: 'client/connection/retry-rule.ts',
     edits: [
       ["failure.kind === 'session-expired'", "isInDoubt) return 'new-session'; if (failure.kind === 'session-expired'"],
     ],

@@ -5,9 +5,9 @@ export const commandBugs = [
     name: 'task-returns-its-arguments',
     story: 'a SET inside a task gives its buffer back, while the reply to a later read is a view of it',
     search: ['--only', 'crossing', '--place', 'leader'],
-    file: 'redis/dist/execution/step.js',
+    file: 'redis/execution/step.ts',
     edits: [
-      ['export class Step {', "import { returnTied } from '@dcache/base';\nexport class Step {"],
+      ['export class Step {', "import { returnTied } from '#base';\nexport class Step {"],
       [
         'this.owner.onStepEnd(this);',
         "this.owner.onStepEnd(this); if (this.kind === 'write' && this.requested.group === 'string') this.args.forEach(returnTied);",
@@ -17,45 +17,45 @@ export const commandBugs = [
   {
     name: 'zero-times-infinity',
     story: 'the number 0x0p2000 is read as NaN',
-    file: 'protocol/dist/resp/double.js',
+    file: 'protocol/resp/double.ts',
     edits: [['if (first === -1)\n        return 0;', 'if (first === -1)\n        return 0 * 2 ** power;']],
   },
   {
     name: 'rank-fails-its-batch',
     story: 'a rank of 2^52 or more cannot be encoded, and all writes of its log entry fail',
-    file: 'protocol/dist/items-codec.js',
+    file: 'protocol/items-codec.ts',
     edits: [['Math.max(-maxRank, Math.min(given, maxRank))', 'given']],
-    also: { file: 'protocol/dist/check-command.js', edits: [['writeCommand(dryRun, command);', '']] },
+    also: { file: 'protocol/check-command.ts', edits: [['writeCommand(dryRun, command);', '']] },
   },
   {
     name: 'number-backtracks',
     story: 'the pattern for numbers needs quadratic time on digits before a letter',
-    file: 'protocol/dist/resp/double.js',
+    file: 'protocol/resp/double.ts',
     edits: [[String.raw`(\d+(?:\.\d*)?|\.\d+)`, String.raw`(\d+\.?\d*|\.\d+)`]],
   },
   {
     name: 'moves-to-a-long-key',
     story: 'an item moves to a key that is too long, and no snapshot can be read afterwards',
-    file: 'protocol/dist/check-command.js',
+    file: 'protocol/check-command.ts',
     edits: [['return checkKeySize(operation.to, limits);', 'return;']],
   },
   {
     name: 'swaps-any-key',
     story:
       'SWAPDB moves a key into database 0 that looks like one of another database, or out of it although it is too long',
-    file: 'redis/dist/types/databases.js',
+    file: 'redis/types/databases.ts',
     edits: [['checksKeys: true', 'checksKeys: false']],
   },
   {
     name: 'counts-to-infinity',
     story: 'PFCOUNT of a damaged value answers with an integer that is not one',
-    file: 'redis/dist/types/hyperloglog.js',
+    file: 'redis/types/hyperloglog.ts',
     edits: [['Number.isSafeInteger(estimate)', 'true']],
   },
   {
     name: 'copies-without-limit',
     story: 'a command that names one large value thousands of times takes gigabytes',
-    file: 'redis/dist/node/allowance.js',
+    file: 'redis/node/allowance.ts',
     edits: [['    #enforceLimit(bytes) {', '    #enforceLimit(bytes) { return;']],
   },
 ];

@@ -2,8 +2,8 @@
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 
-const main = fileURLToPath(new URL('../../test/dist/fuzz/main.js', import.meta.url));
-const planted = fileURLToPath(new URL('planted-node.mjs', import.meta.url));
+const main = fileURLToPath(new URL('../../test/fuzz/main.ts', import.meta.url));
+const planted = fileURLToPath(new URL('./planted-node.mjs', import.meta.url));
 
 /** Resolves with the first finding, or undefined. */
 function search(args, bug) {

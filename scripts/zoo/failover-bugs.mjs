@@ -1,9 +1,9 @@
 // Bugs in the vote of the backup, in the writer's lease, and in what clients see of a failover. Each names the episode
 // of `npm run sim -- --backups` that finds it, and may fix some of its choices.
-const core = 'raft/dist/core/witness.js';
-const witness = 'server/dist/backup/failover/witness.js';
+const core = 'raft/core/witness.ts';
+const witness = 'server/backup/failover/witness.ts';
 
-const assessment = 'server/dist/health/assessment.js';
+const assessment = 'server/health/assessment.ts';
 const oneFlaw = { disk: 'true', backups: 'shared', role: 'follower', 'second flaw': 'none' };
 
 export const failoverBugs = [
@@ -20,7 +20,7 @@ export const failoverBugs = [
     story: 'a minority takes over its own directory',
     episode: 'separate backups',
     case: { size: '3', disk: 'false' },
-    file: 'server/dist/members/cluster-action.js',
+    file: 'server/members/cluster-action.ts',
     edits: [['backup.isSeparate', 'false']],
   },
   {
@@ -28,7 +28,7 @@ export const failoverBugs = [
     story: 'a restarted voter trusts its own directory',
     episode: 'separate backups',
     case: { size: '2', disk: 'true', role: 'follower', restarts: 'true' },
-    file: 'server/dist/backup/failover/location-check.js',
+    file: 'server/backup/failover/location-check.ts',
     edits: [['this.file.loadedIds', '[]']],
   },
   {
@@ -36,7 +36,7 @@ export const failoverBugs = [
     story: 'abandoned nodes depose the survivor',
     episode: 'return after a takeover',
     case: { size: '3' },
-    file: 'server/dist/members/recovery.js',
+    file: 'server/members/recovery.ts',
     edits: [['takeoverTermOf(log.status())', '0']],
   },
   {
@@ -52,7 +52,7 @@ export const failoverBugs = [
     story: 'a follower that cannot read stays ready',
     episode: 'disk faults',
     case: { size: '3', fault: 'full log', extent: 'one', role: 'follower' },
-    file: 'server/dist/health/node-health.js',
+    file: 'server/health/node-health.ts',
     edits: [['report?.appliedIndex ?? commitIndex', '0']],
   },
   {
@@ -60,7 +60,7 @@ export const failoverBugs = [
     story: 'a follower stays ready as long as it makes any progress',
     episode: 'disk faults',
     case: { size: '3', fault: 'slow machine', extent: 'one', role: 'follower' },
-    file: 'server/dist/health/node-health.js',
+    file: 'server/health/node-health.ts',
     edits: [['new LagWatch(threshold);\n        this.#termLag', 'new LagWatch(9 * threshold);\n        this.#termLag']],
   },
   {
@@ -68,7 +68,7 @@ export const failoverBugs = [
     story: 'stalled storage removes nodes that serve reads',
     episode: 'disk faults',
     case: { size: '3', fault: 'hung', extent: 'all', role: 'leader' },
-    file: 'server/dist/group/group.js',
+    file: 'server/group/group.ts',
     edits: [['this.health.node.checkStuck()', 'this.health.node.checkStuck() ?? this.health.assessment.outage']],
   },
   {
@@ -76,7 +76,7 @@ export const failoverBugs = [
     story: 'PING succeeds on a node that is not ready',
     episode: 'disk faults',
     case: { size: '3', fault: 'hung', extent: 'one', role: 'follower' },
-    file: 'protocol/dist/serving-state.js',
+    file: 'protocol/serving-state.ts',
     edits: [['stuck: { isDown: true', 'stuck: { isDown: false']],
   },
   {
@@ -85,7 +85,7 @@ export const failoverBugs = [
     episode: 'abandoned writes',
     check: 'linearizability',
     case: { place: 'waiting' },
-    file: 'server/dist/health/abandoned-writes.js',
+    file: 'server/health/abandoned-writes.ts',
     edits: [['leftAtMs - sentAtMs >= minWaitMs || (mayBeLate && leftAtMs >= late.sinceMs)', 'false']],
   },
   {
@@ -94,7 +94,7 @@ export const failoverBugs = [
     episode: 'abandoned writes',
     check: 'linearizability',
     case: { place: 'socket' },
-    file: 'server/dist/health/abandoned-writes.js',
+    file: 'server/health/abandoned-writes.ts',
     edits: [['mayBeLate ? this.#hold(caller) : undefined', 'undefined']],
   },
   {
@@ -103,7 +103,7 @@ export const failoverBugs = [
     episode: 'abandoned writes',
     check: 'linearizability',
     case: { place: 'backlog' },
-    file: 'redis/dist/connection/connection-input.js',
+    file: 'redis/connection/connection-input.ts',
     edits: [['this.#readsBacklog = true', '']],
   },
   {
@@ -112,7 +112,7 @@ export const failoverBugs = [
     episode: 'abandoned writes',
     check: 'linearizability',
     case: { place: 'forwarded' },
-    file: 'server/dist/group/leader-loss.js',
+    file: 'server/group/leader-loss.ts',
     edits: [['links.reset(lost.leader)', 'void 0']],
   },
   {
@@ -120,7 +120,7 @@ export const failoverBugs = [
     story: 'a node that is cut off keeps failing the commands of its clients',
     episode: 'failed node',
     case: { size: '3', kind: 'server', fault: 'partition' },
-    file: 'server/dist/health/local-outage.js',
+    file: 'server/health/local-outage.ts',
     edits: [['return this.#unreachable.size >', 'return 0 >']],
   },
   {
@@ -128,7 +128,7 @@ export const failoverBugs = [
     story: 'a connection that must close first waits for another request timeout',
     episode: 'failed node',
     case: { size: '3', kind: 'server', fault: 'partition', role: 'follower' },
-    file: 'server/dist/group/request-wait.js',
+    file: 'server/group/request-wait.ts',
     edits: [['!hasLeader && hasEnded', 'false']],
   },
   {
@@ -136,7 +136,7 @@ export const failoverBugs = [
     story: 'the last running node disconnects its clients',
     episode: 'failed node',
     case: { size: '3', kind: 'server', fault: 'others frozen' },
-    file: 'server/dist/health/local-outage.js',
+    file: 'server/health/local-outage.ts',
     edits: [['this.#unreachable.size >', 'silentVoters.length >']],
   },
   {
@@ -144,7 +144,7 @@ export const failoverBugs = [
     story: 'a stuck node disconnects clients that it has not failed',
     episode: 'failed node',
     case: { size: '3', kind: 'server', fault: 'hung disk' },
-    file: 'protocol/dist/serving-monitor.js',
+    file: 'protocol/serving-monitor.ts',
     edits: [['atMs > this.#lastServedAtMs', 'true']],
   },
   {
@@ -152,7 +152,7 @@ export const failoverBugs = [
     story: 'a short stall of the disk fails the commands of an application that has no other node',
     episode: 'failed node',
     case: { size: '3', kind: 'embedded', fault: 'hung disk', role: 'follower' },
-    file: 'server/dist/group/replica-reader.js',
+    file: 'server/group/replica-reader.ts',
     edits: [['!serving.isEmbedded && hasHungDisk', 'hasHungDisk']],
   },
   {
@@ -160,7 +160,7 @@ export const failoverBugs = [
     story: 'a client with one address is disconnected for the whole outage',
     episode: 'failed node',
     case: { size: '3', kind: 'server', fault: 'partition' },
-    file: 'protocol/dist/serving-monitor.js',
+    file: 'protocol/serving-monitor.ts',
     edits: [['maxReroutingMs = 30_000', 'maxReroutingMs = 1e9']],
   },
   {
@@ -168,7 +168,7 @@ export const failoverBugs = [
     story: 'the status succeeds while the leader rejects all growth',
     episode: 'disk faults',
     case: { size: '3', fault: 'full volume', extent: 'all', role: 'leader' },
-    file: 'server/dist/health/cluster-health.js',
+    file: 'server/health/cluster-health.ts',
     edits: [['volume.isFull', 'false']],
   },
   {
@@ -176,7 +176,7 @@ export const failoverBugs = [
     story: 'the status succeeds while a majority cannot extend its log',
     episode: 'disk faults',
     case: { size: '3', fault: 'full log', extent: 'majority', role: 'follower' },
-    file: 'server/dist/health/cluster-health.js',
+    file: 'server/health/cluster-health.ts',
     edits: [['isLogFull || isVolumeFull', 'isVolumeFull']],
   },
   {
@@ -184,7 +184,7 @@ export const failoverBugs = [
     story: 'the status succeeds while nothing is committed',
     episode: 'disk faults',
     case: { size: '3', fault: 'hung', extent: 'all', role: 'leader' },
-    file: 'server/dist/health/cluster-health.js',
+    file: 'server/health/cluster-health.ts',
     edits: [['this.#commits.isLagging', 'false']],
   },
   {
@@ -192,7 +192,7 @@ export const failoverBugs = [
     story: 'an election that cannot finish stops all reads',
     episode: 'disk faults',
     case: { size: '3', fault: 'hung', extent: 'majority', role: 'leader' },
-    file: 'raft/dist/hung-disk-policy.js',
+    file: 'raft/hung-disk-policy.ts',
     edits: [['return othersAreCommitting &&', 'return true ||']],
   },
   {
@@ -200,7 +200,7 @@ export const failoverBugs = [
     story: 'voters that cannot store their votes in time never finish an election',
     episode: 'disk faults',
     case: { size: '3', fault: 'slow and busy', extent: 'majority', role: 'leader' },
-    file: 'raft/dist/hung-disk-policy.js',
+    file: 'raft/hung-disk-policy.ts',
     edits: [['!this.#commitPace.isSlow', 'true']],
   },
   {
@@ -232,7 +232,7 @@ export const failoverBugs = [
     story: 'an ordinary deployment leaves a lost node in the status',
     episode: 'healthy after deployments',
     case: { end: 'kill' },
-    file: 'server/dist/members/lost-nodes.js',
+    file: 'server/members/lost-nodes.ts',
     edits: [["? 'left' :", '? member.status :']],
   },
   {
@@ -256,7 +256,7 @@ export const failoverBugs = [
     story: 'a new voter lacks a write that the only voter has committed after the promotion',
     episode: 'interrupted change',
     case: { disk: 'true', change: 'promotion', offset: '0', knowsCommit: 'true', losesPower: 'false' },
-    file: 'raft/dist/members/membership.js',
+    file: 'raft/members/membership.ts',
     edits: [['return voters.length === 1;', 'return false;']],
   },
   {
@@ -264,7 +264,7 @@ export const failoverBugs = [
     story: 'one of two voters lacks a write that the third has helped to commit',
     episode: 'interrupted change',
     case: { disk: 'true', change: 'removal', offset: '0', knowsCommit: 'true', losesPower: 'false' },
-    file: 'raft/dist/members/membership.js',
+    file: 'raft/members/membership.ts',
     edits: [['voters.length === 3', 'false']],
   },
   {
@@ -301,7 +301,7 @@ export const failoverBugs = [
     name: 'votes-without-a-condition',
     story: 'a candidate leads although the record of its partner was first',
     episode: 'race for the vote',
-    file: 'server/dist/backup/upload/uploader.js',
+    file: 'server/backup/upload/uploader.ts',
     edits: [['return added !== undefined;', 'return true;']],
   },
   {
@@ -316,7 +316,7 @@ export const failoverBugs = [
     story: 'the loser gets an entry of the new term without its demotion',
     episode: 'interrupted change',
     case: { change: 'vote', offset: '-1', losesPower: 'false' },
-    file: 'raft/dist/core/election.js',
+    file: 'raft/core/election.ts',
     edits: [['data, ...first }]', 'data }, ...(first ? [{ index: 0, term: 0, ...first }] : [])]']],
   },
   {
@@ -324,7 +324,7 @@ export const failoverBugs = [
     story: 'an isolated majority elects a leader, and serves beside the cluster that has replaced it',
     episode: 'isolated majority',
     case: { disk: 'false', outside: 'leader' },
-    file: 'server/dist/backup/lease/writer-lease.js',
+    file: 'server/backup/lease/writer-lease.ts',
     edits: [
       [
         'this.#term = term;',
@@ -337,14 +337,14 @@ export const failoverBugs = [
     story: 'a replaced voter restarts without the object store, and serves again',
     episode: 'isolated voter',
     case: { disk: 'true', sequel: 'restart' },
-    file: 'server/dist/backup/lease/writer-lease.js',
+    file: 'server/backup/lease/writer-lease.ts',
     edits: [['this.#successors.markSilent(successors, nowMs);', '']],
   },
   {
     name: 'waits-for-the-dead',
     story: 'a member that died long ago stops its cluster in an outage of the object store',
     episode: 'outage long after a crash',
-    file: 'server/dist/backup/lease/possible-successors.js',
+    file: 'server/backup/lease/possible-successors.ts',
     edits: [[' || contact.latestMs <= crashCutoffMs', '']],
   },
   {
@@ -352,14 +352,14 @@ export const failoverBugs = [
     story: 'a leader ignores that its learner has discovery, and both acknowledge writes',
     episode: 'isolated voter',
     case: { disk: 'true' },
-    file: 'server/dist/backup/policy/failover-rule.js',
+    file: 'server/backup/policy/failover-rule.ts',
     edits: [[' || member.usesDiscovery', '']],
   },
   {
     name: 'refuses-scripts-while-confirming',
     story: 'a script gets an error while the leader confirms its lease, although other commands wait',
     episode: 'lease that is confirmed',
-    file: 'server/dist/group/request-gate.js',
+    file: 'server/group/request-gate.ts',
     edits: [['return this.tryAdmit() ? undefined : this.#waitForAdmission();', 'this.check();']],
   },
   {
@@ -368,10 +368,10 @@ export const failoverBugs = [
     episode: 'one fault',
     case: { size: '3', role: 'follower', fault: 'deafness', sequel: 'none' },
     check: 'repeated-command',
-    file: 'redis/dist/connection/outage-rules.js',
+    file: 'redis/connection/outage-rules.ts',
     edits: [[' && !(reply instanceof UnknownOutcomeError)', '']],
     also: {
-      file: 'server/dist/group/request-wait.js',
+      file: 'server/group/request-wait.ts',
       edits: [['serving.checkTransient() ? true : undefined', 'undefined']],
     },
   },
@@ -380,7 +380,7 @@ export const failoverBugs = [
     story: 'a failover closes all connections, and ioredis continues without its WATCH',
     episode: 'isolated voter',
     check: 'lost-watch',
-    file: 'redis/dist/connection/resp-api.js',
+    file: 'redis/connection/resp-api.ts',
     edits: [
       [
         'applyServingState(server);',
@@ -393,7 +393,7 @@ export const failoverBugs = [
     story: 'a connection forgets its watched keys when it moves to the next node',
     episode: 'isolated voter',
     check: 'lost-watch',
-    file: 'redis/dist/connection/moved-connection.js',
+    file: 'redis/connection/moved-connection.ts',
     edits: [['of watched.values())', 'of [])']],
   },
   {
@@ -401,7 +401,7 @@ export const failoverBugs = [
     story: 'a connection forgets its database when it moves to the next node',
     episode: 'isolated voter',
     case: { database: '1' },
-    file: 'redis/dist/connection/moved-connection.js',
+    file: 'redis/connection/moved-connection.ts',
     edits: [
       [
         'Object.assign(client, { name, libraryName, libraryVersion, database,',
@@ -415,7 +415,7 @@ export const failoverBugs = [
     episode: 'isolated voter',
     case: { protocol: '3' },
     check: 'protocol',
-    file: 'redis/dist/connection/moved-connection.js',
+    file: 'redis/connection/moved-connection.ts',
     edits: [['client.writer.version = version;', '']],
   },
   {
@@ -423,7 +423,7 @@ export const failoverBugs = [
     story: 'after its announcement, a leader counts a dead voter as active, and the living one loses its vote',
     episode: 'shutdown beside a dead voter',
     case: { work: 'ended script' },
-    file: 'raft/dist/core/raw-node.js',
+    file: 'raft/core/raw-node.ts',
     edits: [
       [
         'this.#state.isSilenceExcused = isExcused;',
@@ -436,14 +436,14 @@ export const failoverBugs = [
     story: 'the host of a leader fails just after a large value, and its followers wait for five seconds',
     episode: 'one fault',
     case: { size: '2', role: 'leader', fault: 'isolation', sequel: 'none', work: 'large value' },
-    file: 'raft/dist/loop/busy.js',
+    file: 'raft/loop/busy.ts',
     edits: [['(isStart || sequence !== 0)', 'isStart']],
   },
   {
     name: 'counts-a-change-twice',
     story: 'between two slices of a batch, the end of a joint configuration is both applied and pending',
     episode: 'changes of slow voters',
-    file: 'raft/dist/core/membership.js',
+    file: 'raft/core/membership.ts',
     edits: [
       [
         'Math.max(log.applied, state.appliedChangeIndex, state.restoredIndex)',
@@ -456,7 +456,7 @@ export const failoverBugs = [
     story: 'the log is compacted between two slices of a batch, and the next election timeout ends the node',
     episode: 'backlog at the crash of the leader',
     case: { disk: 'false' },
-    file: 'raft/dist/snapshot/compactor.js',
+    file: 'raft/snapshot/compactor.ts',
     edits: [['batchEnd?.() ?? upTo', 'upTo']],
   },
   {
@@ -472,7 +472,7 @@ export const failoverBugs = [
       sequel: 'restart',
       work: 'none',
     },
-    file: 'server/dist/members/recovery-plan.js',
+    file: 'server/members/recovery-plan.ts',
     edits: [['view.hasWitness &&', 'false &&']],
   },
 ].map((bug) => ({ ...bug, simulation: 'backups' }));

@@ -1,5 +1,5 @@
 // The simulations that `zoo.mjs` bundles with a bug.
-export { simulateLeaves } from '../../packages/serf/test/dist/simulation/leaves.js';
+export { simulateLeaves } from '../../src/serf/test/simulation/leaves.ts';
 export {
   aheadRuns,
   pipelineRuns,
@@ -10,4 +10,4 @@ export {
   simulateFailover,
   simulateFilledStore,
   stallRuns,
-} from '../../packages/sim/dist/index.js';
+} from '../../src/sim/index.ts';

@@ -10,45 +10,45 @@ const unitBugs = [
   {
     name: 'constant-salt',
     story: 'all encrypted objects share one key and nonce',
-    file: 'backup/dist/encrypted-storage.js',
+    file: 'backup/encrypted-storage.ts',
     edits: [['randomBytes(saltBytes)', 'Buffer.alloc(saltBytes)']],
   },
   {
     name: 'trusts-an-old-rate',
     story: 'after the link has become slow, every large write is sent twice',
-    file: 'grpc/dist/client/upload-rate.js',
+    file: 'grpc/client/upload-rate.ts',
     edits: [['const measured =', 'if (!isSuccess) return; const measured =']],
   },
   {
     name: 'trusts-any-entry',
     story: "the client sends its secret to the address in another user's entry",
-    file: 'base/dist/files/local-nodes.js',
-    test: 'base/dist/files/local-nodes.medium.test.js',
+    file: 'base/files/local-nodes.ts',
+    test: 'base/files/local-nodes.medium.test.ts',
     edits: [['(isOwn || provesSecret(entry, secret))', 'true']],
   },
   {
     name: 'swaps-the-kinds-of-disks',
     story: 'a one-off container outranks a volume',
-    file: 'server/dist/members/disk-kind.js',
+    file: 'server/members/disk-kind.ts',
     edits: [["'directory' : 'volume'", "'volume' : 'directory'"]],
   },
   {
     name: 'closes-at-a-refusal',
     story: 'an intended refusal closes the connection',
-    file: 'redis/dist/connection/outage-rules.js',
+    file: 'redis/connection/outage-rules.ts',
     edits: [["return kind !== 'normal' ||", 'return true ||']],
   },
   {
     name: 'opens-a-lease-too-early',
     story: 'a lease opens while the log has entries whose keys are not counted',
-    file: 'raft/dist/read/read-lease.js',
+    file: 'raft/read/read-lease.ts',
     edits: [['if (applied < Math.min(this.#lastUncountedIndex, this.#options.core().lastIndex))', 'if (false)']],
   },
 ].map((bug) => ({ test: bug.file.replace(/js$/, 'test.js'), ...bug }));
 
 export const testBugs = [...syncBugs, ...unitBugs, ...orderBugs, ...aheadTestBugs];
 
-const pathOf = (file) => fileURLToPath(new URL(`../../packages/${file}`, import.meta.url));
+const pathOf = (file) => fileURLToPath(new URL(`../../src/${file}`, import.meta.url));
 
 /** One message for each bug whose test is gone. It checks the sources, because the build keeps the output of renamed files. */
 export function missingTests() {
@@ -67,7 +67,7 @@ export function huntWithTest(bug, timeoutMs) {
   const test = pathOf(bug.test);
   const options = { encoding: 'utf8', timeout: timeoutMs, killSignal: 'SIGKILL' };
   const run = (env) => spawnSync(process.execPath, [test], { ...options, env: { ...process.env, ...env } });
-  const plant = new URL('plant.mjs', import.meta.url);
+  const plant = new URL('./plant.mjs', import.meta.url);
   const { stdout, error } = run({ ZOO_BUG: bug.name, NODE_OPTIONS: `--import=${plant}` });
   const hasTimedOut = error?.code === 'ETIMEDOUT';
   if (!(hasTimedOut || stdout.includes('ERR_ASSERTION')) || run({}).status !== 0) return undefined;

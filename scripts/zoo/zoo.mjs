@@ -108,7 +108,7 @@ async function bundle(outfile, { file, edits, also } = {}) {
     },
   };
   await build({
-    entryPoints: [fileURLToPath(new URL('simulations.mjs', import.meta.url))],
+    entryPoints: [fileURLToPath(new URL('./simulations.mjs', import.meta.url))],
     outfile,
     bundle: true,
     platform: 'node',

@@ -1,5 +1,5 @@
-import type { CacheAction, HistoryRecorder } from '@dcache/sim';
-import type { Machine } from './machine.js';
+import type { CacheAction, HistoryRecorder } from '#sim';
+import type { Machine } from './machine.ts';
 
 /** Lets the applications of `application.ts` read. The history contains all their reads. */
 export class AcceleratedReader {

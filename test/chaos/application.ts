@@ -6,16 +6,16 @@ import { createServer } from 'node:http';
 import { isMainThread, MessageChannel, Worker, workerData } from 'node:worker_threads';
 import { Redis } from 'ioredis';
 
-const built = (file: string) => import(`../../../packages/${file}`);
+const built = (file: string) => import(`../../src/${file}`);
 
 if (isMainThread) {
   const { port1, port2 } = new MessageChannel();
   new Worker(new URL(import.meta.url), { workerData: port2, transferList: [port2], execArgv: [] }).unref();
-  const exitCode = await (await built('server/dist/cli/main.js')).main(process.argv.slice(2), { application: port1 });
+  const exitCode = await (await built('server/cli/main.ts')).main(process.argv.slice(2), { application: port1 });
   if (exitCode !== undefined) process.exit(exitCode);
 } else {
   const { CHAOS_NODE: address, CHAOS_APPLICATION_PORT: port } = process.env;
-  const { Accelerator } = await built('embedded/dist/accelerate/accelerator.js');
+  const { Accelerator } = await built('embedded/accelerate/accelerator.ts');
   const client = new Redis(`redis://${address}`, { maxRetriesPerRequest: 0, enableReadyCheck: false });
   client.on('error', () => {});
   new Accelerator(workerData, address, (message: string) => {

@@ -1,8 +1,8 @@
-import type { Random } from '@dcache/base';
-import { Client } from '@dcache/client';
-import { eventually } from '@dcache/testing';
-import type { Machine, NodeStatus } from './machine.js';
-import type { Network } from './network.js';
+import type { Random } from '#base';
+import { Client } from '#client';
+import { eventually } from '#testing';
+import type { Machine, NodeStatus } from './machine.ts';
+import type { Network } from './network.ts';
 
 /** How long a cluster without faults may take until all nodes are ready. Allows for a busy machine. */
 const recoveryMs = 90_000;

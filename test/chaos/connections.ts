@@ -1,8 +1,8 @@
 import { Agent, type IncomingMessage, request } from 'node:http';
-import { Client, ClientError } from '@dcache/client';
-import type { CacheStep } from '@dcache/sim';
-import { RespWire } from '../integration/support/resp-wire.js';
-import type { Machine } from './machine.js';
+import { Client, ClientError } from '#client';
+import type { CacheStep } from '#sim';
+import { RespWire } from '../integration/support/resp-wire.ts';
+import type { Machine } from './machine.ts';
 
 /** Longer than a node takes to respond. */
 const patienceMs = 6_000;

@@ -1,5 +1,5 @@
-import type { Arena } from './arena.js';
-import type { Machine } from './machine.js';
+import type { Arena } from './arena.ts';
+import type { Machine } from './machine.ts';
 
 /** Something that goes wrong for some time. */
 export interface Fault {

@@ -2,13 +2,13 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { mkdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { forceIoThreads } from '@dcache/testing';
-import type { Host } from './network.js';
+import { forceIoThreads } from '#testing';
+import type { Host } from './network.ts';
 
 forceIoThreads();
 
-const application = fileURLToPath(new URL('./application.js', import.meta.url));
-const wallClock = new URL('./wall-clock.js', import.meta.url).href;
+const application = fileURLToPath(new URL('./application.ts', import.meta.url));
+const wallClock = new URL('./wall-clock.ts', import.meta.url).href;
 const hungDisk = fileURLToPath(new URL('./hung-disk.cjs', import.meta.url));
 const rpcPort = 9200;
 const serfPort = 9000;

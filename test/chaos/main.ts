@@ -9,16 +9,16 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { SeededRandom } from '@dcache/base';
-import { judgeCache, SearchLimitError } from '@dcache/sim';
-import { Arena } from './arena.js';
-import { type Fault, faults } from './faults.js';
-import { Machine } from './machine.js';
-import { Network } from './network.js';
-import { Outages } from './outages.js';
-import { Pipelines } from './pipelines.js';
-import { Watchers } from './watchers.js';
-import { isCounter, Workload } from './workload.js';
+import { SeededRandom } from '#base';
+import { judgeCache, SearchLimitError } from '#sim';
+import { Arena } from './arena.ts';
+import { type Fault, faults } from './faults.ts';
+import { Machine } from './machine.ts';
+import { Network } from './network.ts';
+import { Outages } from './outages.ts';
+import { Pipelines } from './pipelines.ts';
+import { Watchers } from './watchers.ts';
+import { isCounter, Workload } from './workload.ts';
 
 interface Options {
   readonly minutes: number;

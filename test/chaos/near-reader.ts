@@ -1,6 +1,6 @@
-import { Client, ClientError } from '@dcache/client';
-import type { CacheAction, HistoryRecorder } from '@dcache/sim';
-import type { Machine } from './machine.js';
+import { Client, ClientError } from '#client';
+import type { CacheAction, HistoryRecorder } from '#sim';
+import type { Machine } from './machine.ts';
 
 /** An application with a near cache at the level `lease`. The history contains all its reads. */
 export class NearReader {

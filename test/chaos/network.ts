@@ -1,7 +1,7 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { readlinkSync } from 'node:fs';
 import { promisify } from 'node:util';
-import { eventually, until } from '@dcache/testing';
+import { eventually, until } from '#testing';
 
 const run = promisify(execFile);
 /** No machine has this MAC address, so that packets to it are lost silently. */

@@ -1,9 +1,9 @@
 import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Random } from '@dcache/base';
-import { Callers, Line } from '@dcache/sim';
-import type { Machine } from './machine.js';
-import { faultOfMessages } from './publisher.js';
+import type { Random } from '#base';
+import { Callers, Line } from '#sim';
+import type { Machine } from './machine.ts';
+import { faultOfMessages } from './publisher.ts';
 
 /** Longer than a node takes for all parts of a pipeline. */
 const patienceMs = 20_000;

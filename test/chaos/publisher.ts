@@ -1,6 +1,6 @@
-import type { Random } from '@dcache/base';
-import { announcements } from '@dcache/sim';
-import { RespWire } from '../integration/support/resp-wire.js';
+import type { Random } from '#base';
+import { announcements } from '#sim';
+import { RespWire } from '../integration/support/resp-wire.ts';
 
 /** A message waits a second for earlier writes. In milliseconds. */
 const maxWaitMs = 1_000;

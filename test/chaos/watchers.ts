@@ -1,6 +1,6 @@
-import { type Change, Client } from '@dcache/client';
-import { eventually } from '@dcache/testing';
-import type { Machine } from './machine.js';
+import { type Change, Client } from '#client';
+import { eventually } from '#testing';
+import type { Machine } from './machine.ts';
 
 /** A change with its position in the log. */
 interface Told {

@@ -1,9 +1,9 @@
-import type { Random } from '@dcache/base';
-import { type CacheAction, type CacheStep, HistoryRecorder, type Operation } from '@dcache/sim';
-import { AcceleratedReader } from './accelerated-reader.js';
-import { type Connection, GrpcConnection, HttpConnection, RespConnection, type Seen } from './connections.js';
-import type { Machine } from './machine.js';
-import { NearReader } from './near-reader.js';
+import type { Random } from '#base';
+import { type CacheAction, type CacheStep, HistoryRecorder, type Operation } from '#sim';
+import { AcceleratedReader } from './accelerated-reader.ts';
+import { type Connection, GrpcConnection, HttpConnection, RespConnection, type Seen } from './connections.ts';
+import type { Machine } from './machine.ts';
+import { NearReader } from './near-reader.ts';
 
 /**
  * The number of operations on a group of keys. After that, the clients use the next group, so that each history is

@@ -1,14 +1,14 @@
-import { commands as table } from 'dcache/simulation';
-import { noRedis, RedisEngine } from '../integration/support/redis-engine.js';
-import { type Case, databases, type Step } from './cases.js';
-import { Comparison, type Counts } from './comparison.js';
-import { Connection, ConnectionError, type Reply } from './connection.js';
-import { Finding } from './finding.js';
-import { requestsOf } from './modes.js';
-import { Peer } from './peer.js';
-import { maxValueBytes } from './values.js';
-import { type NodeLimits, WatchedNode } from './watched-node.js';
-import { type Resized, type Words, wordsOf } from './words.js';
+import { commands as table } from '#server/simulation';
+import { noRedis, RedisEngine } from '../integration/support/redis-engine.ts';
+import { type Case, databases, type Step } from './cases.ts';
+import { Comparison, type Counts } from './comparison.ts';
+import { Connection, ConnectionError, type Reply } from './connection.ts';
+import { Finding } from './finding.ts';
+import { requestsOf } from './modes.ts';
+import { Peer } from './peer.ts';
+import { maxValueBytes } from './values.ts';
+import { type NodeLimits, WatchedNode } from './watched-node.ts';
+import { type Resized, type Words, wordsOf } from './words.ts';
 
 /** Why cases cannot run on this machine, or false. */
 export const whyNotFuzzed: string | false =

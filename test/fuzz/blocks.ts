@@ -3,14 +3,14 @@
 import { once } from 'node:events';
 import { connect as connectHttp2 } from 'node:http2';
 import { connect, type Socket } from 'node:net';
-import { defaultLimits } from '@dcache/protocol';
-import { Finding } from './finding.js';
-import { fillCommands } from './generator.js';
-import { describeRequest, type LargeCase, type LargeRequest, textOf } from './large-cases.js';
-import { grpcCall } from './native-requests.js';
-import { observe, resp } from './observers.js';
-import { type NodeLimits, WatchedNode } from './watched-node.js';
-import { type Words, wordsOf } from './words.js';
+import { defaultLimits } from '#protocol';
+import { Finding } from './finding.ts';
+import { fillCommands } from './generator.ts';
+import { describeRequest, type LargeCase, type LargeRequest, textOf } from './large-cases.ts';
+import { grpcCall } from './native-requests.ts';
+import { observe, resp } from './observers.ts';
+import { type NodeLimits, WatchedNode } from './watched-node.ts';
+import { type Words, wordsOf } from './words.ts';
 
 /** The shortest election timeout. */
 const maxBlockMs = 1_000;

@@ -1,9 +1,9 @@
-import { type Random, SeededRandom } from '@dcache/base';
-import { definitions, type RespCommand } from 'dcache/simulation';
-import { CommandGenerator, dataCommands, fillCommands } from './generator.js';
-import { isNewer } from './newer.js';
-import { longShapes, sketches, values } from './values.js';
-import { type Draft, describeDraft, longWord, repeated, type Words } from './words.js';
+import { type Random, SeededRandom } from '#base';
+import { definitions, type RespCommand } from '#server/simulation';
+import { CommandGenerator, dataCommands, fillCommands } from './generator.ts';
+import { isNewer } from './newer.ts';
+import { longShapes, sketches, values } from './values.ts';
+import { type Draft, describeDraft, longWord, repeated, type Words } from './words.ts';
 
 /** How commands are sent. `session` is a connection of their own, whose replies are ignored. */
 export type Mode = 'pipeline' | 'multi' | 'script' | 'session';

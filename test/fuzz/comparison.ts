@@ -1,5 +1,5 @@
-import type { Step } from './cases.js';
-import { ConnectionError, type Reply } from './connection.js';
+import type { Step } from './cases.ts';
+import { ConnectionError, type Reply } from './connection.ts';
 import {
   additionsOf,
   type Difference,
@@ -8,12 +8,12 @@ import {
   isRefusal,
   mayChangeScores,
   replacementOf,
-} from './differences.js';
-import { Finding } from './finding.js';
-import { repliesOf, requestsOf } from './modes.js';
-import { normalForm } from './normal-form.js';
-import type { Peer } from './peer.js';
-import { quoted, type Words } from './words.js';
+} from './differences.ts';
+import { Finding } from './finding.ts';
+import { repliesOf, requestsOf } from './modes.ts';
+import { normalForm } from './normal-form.ts';
+import type { Peer } from './peer.ts';
+import { quoted, type Words } from './words.ts';
 
 export interface Counts {
   commands: number;

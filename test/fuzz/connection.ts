@@ -1,6 +1,6 @@
 import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Words } from './words.js';
+import type { Words } from './words.ts';
 
 /** A reply of RESP2 or RESP3. `type` is its first character. A missing value has the type and no text. */
 export interface Reply {

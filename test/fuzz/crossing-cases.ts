@@ -1,8 +1,8 @@
-import { type Random, SeededRandom } from '@dcache/base';
-import type { Mode } from './cases.js';
-import { replacementOf } from './differences.js';
-import { CommandGenerator, dataCommands, fillCommands } from './generator.js';
-import type { Words } from './words.js';
+import { type Random, SeededRandom } from '#base';
+import type { Mode } from './cases.ts';
+import { replacementOf } from './differences.ts';
+import { CommandGenerator, dataCommands, fillCommands } from './generator.ts';
+import type { Words } from './words.ts';
 
 /** Commands that are sent in one way: plainly, as a transaction or as a script. */
 export interface Batch {

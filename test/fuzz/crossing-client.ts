@@ -1,15 +1,15 @@
 import { isDeepStrictEqual } from 'node:util';
-import { eventually } from '@dcache/testing';
-import { commands as table } from 'dcache/simulation';
 import { Redis } from 'ioredis';
-import { Comparison, type Counts } from './comparison.js';
-import { Connection } from './connection.js';
-import type { Burst, ClientPlan } from './crossing-cases.js';
-import type { Target } from './crossing-places.js';
-import { Finding } from './finding.js';
-import { repliesOf, requestsOf } from './modes.js';
-import { Peer } from './peer.js';
-import type { Words } from './words.js';
+import { commands as table } from '#server/simulation';
+import { eventually } from '#testing';
+import { Comparison, type Counts } from './comparison.ts';
+import { Connection } from './connection.ts';
+import type { Burst, ClientPlan } from './crossing-cases.ts';
+import type { Target } from './crossing-places.ts';
+import { Finding } from './finding.ts';
+import { repliesOf, requestsOf } from './modes.ts';
+import { Peer } from './peer.ts';
+import type { Words } from './words.ts';
 
 /** Reads whose reply can change although nothing was written. */
 const unsteady = /RAND|TTL|SCAN|^(X|OBJECT|MEMORY)/;

@@ -3,11 +3,11 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { silentLogger } from '@dcache/base';
-import { noThreads } from '@dcache/testing';
-import { type EmbeddedRedis, embedRedis } from 'dcache/embedded';
-import { Cluster, Node } from '../integration/support/harness.js';
-import { noRedis, RedisEngine } from '../integration/support/redis-engine.js';
+import { silentLogger } from '#base';
+import { type EmbeddedRedis, embedRedis } from '#embedded';
+import { noThreads } from '#testing';
+import { Cluster, Node } from '../integration/support/harness.ts';
+import { noRedis, RedisEngine } from '../integration/support/redis-engine.ts';
 
 export const allPlaces = ['leader', 'follower', 'threads', 'embedded', 'accelerate'] as const;
 export type Place = (typeof allPlaces)[number];
@@ -65,7 +65,7 @@ export class Servers {
   /** Returns the port of a new Redis, or of a solo node without a pool. */
   async startReference(isSolo: boolean = Boolean(noRedis)): Promise<number> {
     if (isSolo) {
-      const child = fork(new URL('./unpooled-node.js', import.meta.url), { execArgv: [] });
+      const child = fork(new URL('./unpooled-node.ts', import.meta.url), { execArgv: [] });
       this.#stops.push(() => child.kill('SIGKILL'));
       return (await once(child, 'message'))[0];
     }

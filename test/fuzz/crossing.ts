@@ -1,10 +1,10 @@
-import { inTime, systemClock } from '@dcache/base';
-import type { Counts } from './comparison.js';
-import { Connection, ConnectionError } from './connection.js';
-import { crossingCaseOf } from './crossing-cases.js';
-import { CrossingClient } from './crossing-client.js';
-import { type Place, Servers } from './crossing-places.js';
-import { Finding } from './finding.js';
+import { inTime, systemClock } from '#base';
+import type { Counts } from './comparison.ts';
+import { Connection, ConnectionError } from './connection.ts';
+import { crossingCaseOf } from './crossing-cases.ts';
+import { CrossingClient } from './crossing-client.ts';
+import { type Place, Servers } from './crossing-places.ts';
+import { Finding } from './finding.ts';
 
 /** A case that takes longer has lost a reply or a message. It is long enough for a busy machine. */
 const maxCaseMs = 180_000;

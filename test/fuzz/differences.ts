@@ -1,10 +1,10 @@
 // Where dcache and Redis 7.0 may differ. Everything else is a finding.
 
-import type { Mode } from './cases.js';
-import type { Reply } from './connection.js';
-import { fillCommands } from './generator.js';
-import { payloads } from './payloads.js';
-import type { Words } from './words.js';
+import type { Mode } from './cases.ts';
+import type { Reply } from './connection.ts';
+import { fillCommands } from './generator.ts';
+import { payloads } from './payloads.ts';
+import type { Words } from './words.ts';
 
 /** The errors for the limits in docs/redis-errors.md, and for keys that the server keeps for itself. */
 const refusals =

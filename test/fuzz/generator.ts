@@ -1,10 +1,10 @@
-import type { Random } from '@dcache/base';
-import { type Argument, definitions, parseSyntax, type RespCommand } from 'dcache/simulation';
-import { kindOf, type Place } from './kinds.js';
-import { isNewer, withoutNewerOptions } from './newer.js';
-import { damagedPayload, payloads } from './payloads.js';
-import { type Kind, longShapes, values } from './values.js';
-import { type Draft, longWord, type Part, repeated, type Size, sizeWord, type Words, wordsOf } from './words.js';
+import type { Random } from '#base';
+import { type Argument, definitions, parseSyntax, type RespCommand } from '#server/simulation';
+import { kindOf, type Place } from './kinds.ts';
+import { isNewer, withoutNewerOptions } from './newer.ts';
+import { damagedPayload, payloads } from './payloads.ts';
+import { type Kind, longShapes, values } from './values.ts';
+import { type Draft, longWord, type Part, repeated, type Size, sizeWord, type Words, wordsOf } from './words.ts';
 
 export interface GeneratorOptions {
   /** The commands to choose from. Default `dataCommands`. */

@@ -1,11 +1,11 @@
 // Decides whether the cost of a step grows faster than its input. A fixed limit would depend on the machine, so the step runs
 // again with each of its large parts at a half and a quarter of the size.
 
-import { isFullRun } from '@dcache/testing';
-import type { Arena, Cost } from './arena.js';
-import type { Case } from './cases.js';
-import { Finding } from './finding.js';
-import { type Size, sizesOf } from './words.js';
+import { isFullRun } from '#testing';
+import type { Arena, Cost } from './arena.ts';
+import type { Case } from './cases.ts';
+import { Finding } from './finding.ts';
+import { type Size, sizesOf } from './words.ts';
 
 /** CPU time depends on the other programs of a machine, so only `npm run fuzz:commands` and the full run judge it. */
 const checksCpuTime = isFullRun || process.env['NODE_TEST_CONTEXT'] === undefined;

@@ -1,4 +1,4 @@
-import type { Kind } from './values.js';
+import type { Kind } from './values.ts';
 
 /** Where an argument stands. */
 export interface Place {

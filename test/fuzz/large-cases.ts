@@ -1,14 +1,14 @@
 // Cases with the largest requests that a node accepts, and with observers.
 
-import { SeededRandom } from '@dcache/base';
-import { defaultLimits } from '@dcache/protocol';
-import { commands as table } from 'dcache/simulation';
-import { sessionCommands } from './cases.js';
-import { CommandGenerator, dataCommands } from './generator.js';
-import { longLists } from './long-lists.js';
-import { grpcDraft, httpDraft, httpText } from './native-requests.js';
-import { channel, httpRequest, observers, resp } from './observers.js';
-import { type Draft, describeDraft, longWord, type Part, repeated, type Size, sizesOf, wordsOf } from './words.js';
+import { SeededRandom } from '#base';
+import { defaultLimits } from '#protocol';
+import { commands as table } from '#server/simulation';
+import { sessionCommands } from './cases.ts';
+import { CommandGenerator, dataCommands } from './generator.ts';
+import { longLists } from './long-lists.ts';
+import { grpcDraft, httpDraft, httpText } from './native-requests.ts';
+import { channel, httpRequest, observers, resp } from './observers.ts';
+import { type Draft, describeDraft, longWord, type Part, repeated, type Size, sizesOf, wordsOf } from './words.ts';
 
 /** How a command reaches the node. `path` has its last word in the body. `HTTP` and `gRPC` are the native APIs. */
 export type Door = 'RESP' | 'JSON' | 'JSON with escapes' | 'path' | 'HTTP' | 'gRPC';

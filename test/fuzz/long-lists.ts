@@ -1,6 +1,6 @@
 // Commands whose long lists name items that exist. Random arguments seldom do, so they miss most of the work.
 
-import { type Draft, type Part, repeated, sizeWord } from './words.js';
+import { type Draft, type Part, repeated, sizeWord } from './words.ts';
 
 const list = (...words: string[]): Part => repeated(words, { times: 1 });
 

@@ -15,13 +15,13 @@
 
 import { randomInt } from 'node:crypto';
 import { parseArgs } from 'node:util';
-import { Arena, type ArenaOptions, whyNotFuzzed } from './arena.js';
-import { BlockSearch } from './blocks.js';
-import { CrossingSearch } from './crossing.js';
-import { type Place, places } from './crossing-places.js';
-import { dataCommands } from './generator.js';
-import { largeCaseOf } from './large-cases.js';
-import { runSeed } from './search.js';
+import { Arena, type ArenaOptions, whyNotFuzzed } from './arena.ts';
+import { BlockSearch } from './blocks.ts';
+import { CrossingSearch } from './crossing.ts';
+import { type Place, places } from './crossing-places.ts';
+import { dataCommands } from './generator.ts';
+import { largeCaseOf } from './large-cases.ts';
+import { runSeed } from './search.ts';
 
 const searches = ['replies', 'blocks', 'crossing'] as const;
 type Search = (typeof searches)[number];

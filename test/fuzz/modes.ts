@@ -1,6 +1,6 @@
-import type { Mode } from './cases.js';
-import type { Reply } from './connection.js';
-import type { Words } from './words.js';
+import type { Mode } from './cases.ts';
+import type { Reply } from './connection.ts';
+import type { Words } from './words.ts';
 
 /** Runs the commands in ARGV, each after the number of its words, and returns all replies. */
 const script = `local replies, at = {}, 1

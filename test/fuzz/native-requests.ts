@@ -1,9 +1,9 @@
 // The largest requests of gRPC and of the native HTTP API.
 
-import { ByteWriter } from '@dcache/base';
-import { defaultLimits, maxManyKeys } from '@dcache/protocol';
-import { httpRequest } from './observers.js';
-import { type Draft, longWord, type Part, repeated, type Words } from './words.js';
+import { ByteWriter } from '#base';
+import { defaultLimits, maxManyKeys } from '#protocol';
+import { httpRequest } from './observers.ts';
+import { type Draft, longWord, type Part, repeated, type Words } from './words.ts';
 
 export type Choose = <const Item>(items: readonly Item[]) => Item;
 

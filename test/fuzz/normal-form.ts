@@ -1,7 +1,7 @@
 // Removes from a reply what Redis leaves open: the order of a set, a random choice, and what depends on the clock.
 
-import type { Reply } from './connection.js';
-import type { Words } from './words.js';
+import type { Reply } from './connection.ts';
+import type { Words } from './words.ts';
 
 type Form = (reply: Reply, words: Words) => string;
 

@@ -1,7 +1,7 @@
 // Clients that are told what others do. Each multiplies the work of a command.
 
 import { connect, type Socket } from 'node:net';
-import type { Words } from './words.js';
+import type { Words } from './words.ts';
 
 /** A command in RESP. */
 export function resp(words: Words): string {

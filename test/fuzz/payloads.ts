@@ -1,5 +1,5 @@
-import type { Random } from '@dcache/base';
-import { crc64 } from 'dcache/simulation';
+import type { Random } from '#base';
+import { crc64 } from '#server/simulation';
 
 /** What DUMP of Redis 7.0 returns for small values of each type and encoding, without version and checksum. */
 const bodies = [

@@ -1,6 +1,6 @@
-import { commands as table } from 'dcache/simulation';
-import { Connection, type Reply } from './connection.js';
-import type { Words } from './words.js';
+import { commands as table } from '#server/simulation';
+import { Connection, type Reply } from './connection.ts';
+import type { Words } from './words.ts';
 
 /** A client also counts as blocked while its command goes through the log. After so many later writes, it waits for data. */
 const waitRounds = 4;

@@ -1,7 +1,7 @@
-import type { Arena } from './arena.js';
-import { type Case, caseOf, describeCase, type Step } from './cases.js';
-import { Finding } from './finding.js';
-import { checkGrowth } from './growth.js';
+import type { Arena } from './arena.ts';
+import { type Case, caseOf, describeCase, type Step } from './cases.ts';
+import { Finding } from './finding.ts';
+import { checkGrowth } from './growth.ts';
 
 /** Runs a case with all checks. */
 export async function examine(arena: Arena, tested: Case): Promise<Finding | undefined> {

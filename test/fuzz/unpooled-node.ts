@@ -10,8 +10,8 @@ const hook = `export async function load(url, context, next) {
 register(`data:text/javascript,${encodeURIComponent(hook)}`);
 delete process.env['OVERWRITE_REUSED_MEMORY'];
 
-const { isLent, lendBuffer } = await import('@dcache/base');
+const { isLent, lendBuffer } = await import('#base');
 assert.ok(!isLent(lendBuffer(100_000)), 'the hook no longer fits buffer-pool.js');
-const { startRedis } = await import('dcache/testing');
+const { startRedis } = await import('#server/testing');
 process.send!((await startRedis()).port);
 process.on('disconnect', () => process.exit());

@@ -1,7 +1,7 @@
 // The values of each kind of argument. `ordinary` values are valid, and few, so that commands meet each other's data.
 
-import { defaultLimits } from '@dcache/protocol';
-import type { Words } from './words.js';
+import { defaultLimits } from '#protocol';
+import type { Words } from './words.ts';
 
 export interface Values {
   readonly ordinary: Words;

@@ -1,11 +1,11 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Client } from '@dcache/client';
-import { Store } from '@dcache/store';
-import { eventually } from '@dcache/testing';
-import { Node } from '../integration/support/harness.js';
-import { Finding } from './finding.js';
+import { Client } from '#client';
+import { Store } from '#store';
+import { eventually } from '#testing';
+import { Node } from '../integration/support/harness.ts';
+import { Finding } from './finding.ts';
 
 export interface NodeLimits {
   readonly maxValueBytes: number;
@@ -44,7 +44,7 @@ export class WatchedNode {
     const node = await Node.create('fuzzed', [...flags, '--trailing-entries', '100']);
     node.bin = program ?? node.bin;
     const folder = mkdtempSync(join(tmpdir(), 'dcache-fuzz-'));
-    const probe = new URL('./block-probe.js', import.meta.url);
+    const probe = new URL('./block-probe.ts', import.meta.url);
     probe.searchParams.set('file', join(folder, 'blocks'));
     node.execArgv = ['--import', probe.href];
     node.start();

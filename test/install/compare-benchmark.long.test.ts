@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-const load = (name: string) => import(new URL(`../../../bench/compare/${name}.mjs`, import.meta.url).href);
+const load = (name: string) => import(new URL(`../../bench/compare/${name}.mjs`, import.meta.url).href);
 const { judge } = await load('verdict');
 const { dimensions, generateScenarios, requiredCombinations } = await load('scenarios');
 const { Traffic } = await load('traffic');

@@ -9,7 +9,7 @@ interface Manifest {
 
 // TypeScript 5 ignores `exports` in projects with "module": "commonjs".
 test('TypeScript finds the types of each entry point without `exports`', async () => {
-  const text = await readFile(new URL('../../../package.json', import.meta.url), 'utf8');
+  const text = await readFile(new URL('../../package.json', import.meta.url), 'utf8');
   const { exports, typesVersions } = JSON.parse(text) as Manifest;
   for (const [entry, target] of Object.entries(exports))
     if (entry !== '.' && typeof target === 'object')

@@ -10,12 +10,12 @@ import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promis
 import { dirname, join } from 'node:path';
 import { before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { copyWorkspace, eventually, freePort, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
-import { http, run } from '../integration/support/harness.js';
-import { RespWire } from '../integration/support/resp-wire.js';
-import { compileSamples, runSamples } from './samples.js';
+import { copyWorkspace, eventually, freePort, onlyInFullRun, temporaryDirectory } from '#testing';
+import { http, run } from '../integration/support/harness.ts';
+import { RespWire } from '../integration/support/resp-wire.ts';
+import { compileSamples, runSamples } from './samples.ts';
 
-const root = fileURLToPath(new URL('../../../', import.meta.url));
+const root = fileURLToPath(new URL('../../', import.meta.url));
 let folder: string;
 let tarball: string;
 /** An application with the tarball, shared by most tests. Each test writes its own files there. */
@@ -308,7 +308,7 @@ test('each package of the workspace can be installed from its tarball alone', { 
 test('a file that was deleted since the last packing is not packed again', { skip: onlyInFullRun }, async () => {
   const own = await mkdtemp(join(folder, 'workspace-'));
   copyWorkspace(root, own);
-  const page = join(own, 'packages/server/page/old.txt');
+  const page = join(own, 'src/server/page/public/old.txt');
   const bundled = async (): Promise<boolean> => {
     const { code, stderr } = await run(process.execPath, ['scripts/build/bundle.mjs'], { cwd: own });
     assert.equal(code, 0, stderr.slice(-2_000));

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { isFullRun, onlyInFullRun } from '@dcache/testing';
-import { run } from '../integration/support/harness.js';
+import { isFullRun, onlyInFullRun } from '#testing';
+import { run } from '../integration/support/harness.ts';
 
-const root = fileURLToPath(new URL('../../../', import.meta.url));
+const root = fileURLToPath(new URL('../../', import.meta.url));
 
 async function passes(script: string): Promise<void> {
   const { code, stdout, stderr } = await run(

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { temporaryDirectory } from '@dcache/testing';
+import { temporaryDirectory } from '#testing';
 
-const { licensesOf } = (await import(new URL('../../../scripts/build/bundle-licenses.mjs', import.meta.url).href)) as {
+const { licensesOf } = (await import(new URL('../../scripts/build/bundle-licenses.mjs', import.meta.url).href)) as {
   licensesOf(files: readonly string[]): string[];
 };
 const root = temporaryDirectory('dcache-licenses-');
@@ -16,7 +16,7 @@ function textOf(license: string | undefined, files: Record<string, string>): str
   const manifest = JSON.stringify({ name: '@some/package', version: '1.0.0', license });
   for (const [name, text] of Object.entries({ 'package.json': manifest, 'index.js': '', ...files }))
     writeFileSync(join(folder, name), text);
-  return licensesOf([join(folder, 'index.js'), 'packages/base/dist/index.js']).join('');
+  return licensesOf([join(folder, 'index.js'), 'src/base/index.ts']).join('');
 }
 
 const mit = 'Permission is hereby granted,\nfree of charge';

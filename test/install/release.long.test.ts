@@ -4,11 +4,11 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { copyWorkspace, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
-import { helm, noHelm } from '../integration/deploy/helm.js';
-import { run } from '../integration/support/harness.js';
+import { copyWorkspace, onlyInFullRun, temporaryDirectory } from '#testing';
+import { helm, noHelm } from '../integration/deploy/helm.ts';
+import { run } from '../integration/support/harness.ts';
 
-const root = fileURLToPath(new URL('../../../', import.meta.url));
+const root = fileURLToPath(new URL('../../', import.meta.url));
 
 test('the release command refuses an inconsistent commit', {
   skip: noHelm,

@@ -5,10 +5,10 @@ import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { eventually, freePort, spawnRedis } from '@dcache/testing';
-import { http, run } from '../integration/support/harness.js';
+import { eventually, freePort, spawnRedis } from '#testing';
+import { http, run } from '../integration/support/harness.ts';
 
-const root = fileURLToPath(new URL('../../../', import.meta.url));
+const root = fileURLToPath(new URL('../../', import.meta.url));
 
 interface Sample {
   readonly page: string;

@@ -6,9 +6,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { temporaryDirectory } from '@dcache/testing';
+import { temporaryDirectory } from '#testing';
 
-const root = fileURLToPath(new URL('../../../', import.meta.url));
+const root = fileURLToPath(new URL('../../', import.meta.url));
 
 function npmTest(args: readonly string[], folder = ''): { status: number | null; text: string } {
   // With NODE_TEST_CONTEXT, Node.js would not run tests within a test.
@@ -21,19 +21,17 @@ const listed = (word: string, folder?: string): string[] =>
   npmTest([word, '--list'], folder).text.match(/^\S+\.test\.ts$/gm) ?? [];
 
 test('a source, its test and their built files choose the same test, wherever the path begins', () => {
-  const expected = ['packages/testing/src/until.medium.test.ts'];
+  const expected = ['src/testing/until.medium.test.ts'];
   for (const word of ['src/until.ts', 'src/until.medium.test.ts', 'dist/until.medium.test.js'])
-    assert.deepEqual(listed(`packages/testing/${word}`), expected, word);
-  assert.deepEqual(listed(join(root, 'packages/testing/src/until.ts')), expected);
-  assert.deepEqual(listed('./until.ts', 'packages/testing/src'), expected);
+    assert.deepEqual(listed(`src/testing/${word}`), expected, word);
+  assert.deepEqual(listed(join(root, 'src/testing/until.ts')), expected);
+  assert.deepEqual(listed('./until.ts', 'src/testing'), expected);
 });
 
 test('a file without a test chooses the tests that import it, or else those of its folder', () => {
-  assert.ok(
-    listed('packages/client/test/fake-server.ts').includes('packages/client/src/errors/final-error.medium.test.ts'),
-  );
-  assert.deepEqual(listed('packages/testing/src/workspace-copy.ts'), listed('testing'));
-  assert.deepEqual(listed('packages/testing'), listed('testing'));
+  assert.ok(listed('src/client/test/fake-server.ts').includes('src/client/errors/final-error.medium.test.ts'));
+  assert.deepEqual(listed('src/testing/workspace-copy.ts'), listed('testing'));
+  assert.deepEqual(listed('src/testing'), listed('testing'));
 });
 
 test('the steps of the gate have each file once, and the fast tests cover every package', () => {
@@ -49,7 +47,7 @@ test('the steps of the gate have each file once, and the fast tests cover every 
 });
 
 test('a path without tests is an error', () => {
-  for (const word of ['packages/testing/src/missing.ts', 'README.md', 'docs']) {
+  for (const word of ['src/testing/missing.ts', 'README.md', 'docs']) {
     const { status, text } = npmTest([word]);
     assert.equal(status, 2, text);
     assert.ok(text.includes(`no tests for ${word}`), text);
@@ -57,7 +55,7 @@ test('a path without tests is an error', () => {
 });
 
 test('the chosen tests run, and the slowest files are named', () => {
-  const { status, text } = npmTest(['packages/testing/src/until.ts', 'packages/testing/src/turn.ts']);
+  const { status, text } = npmTest(['src/testing/until.ts', 'src/testing/turn.ts']);
   assert.equal(status, 0, text);
   assert.match(text, /Slowest files:\n(\s+\d+\.\d s {2}packages\/testing\/dist\/(until\.medium|turn)\.test\.js\n){2}/);
 });

@@ -1,11 +1,11 @@
 /** Each product once, with real sockets. `npm test` runs this file, and leaves the other integration tests to the gate. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { eventually, freePort } from '@dcache/testing';
-import { createCache } from 'bcache';
-import { embedRedis } from 'dcache/embedded';
 import { Redis } from 'ioredis';
-import { Cluster } from './support/harness.js';
+import { createCache } from '#bcache';
+import { embedRedis } from '#embedded';
+import { eventually, freePort } from '#testing';
+import { Cluster } from './support/harness.ts';
 
 test('a cluster of three processes keeps its data and takes writes when its leader is killed', async (t) => {
   const cluster = await Cluster.start(3);

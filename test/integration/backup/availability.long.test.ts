@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { Archive, openStorage } from '@dcache/backup';
-import { eventually } from '@dcache/testing';
-import { type BackedNode, Site } from './backed-node.js';
+import { Archive, openStorage } from '#backup';
+import { eventually } from '#testing';
+import { type BackedNode, Site } from './backed-node.ts';
 
 /** Opens connections that wait for news. Returns a function that checks every way to learn that none will come. */
 async function observe({ server, redis }: BackedNode): Promise<(reason: RegExp) => Promise<void>> {

@@ -2,11 +2,11 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { systemClock } from '@dcache/base';
-import { Client } from '@dcache/client';
-import { eventually, FakeS3, freePort } from '@dcache/testing';
-import { type BackupStatus, Server, type WrittenOptions } from 'dcache';
 import { Redis } from 'ioredis';
+import { systemClock } from '#base';
+import { Client } from '#client';
+import { type BackupStatus, Server, type WrittenOptions } from '#server';
+import { eventually, FakeS3, freePort } from '#testing';
 
 /** A storage and the nodes of one test. Each node has its own key, so that the storage can fail for one of them. */
 export class Site {

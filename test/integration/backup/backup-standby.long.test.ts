@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { cpSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { eventually } from '@dcache/testing';
-import { Site } from './backed-node.js';
+import { eventually } from '#testing';
+import { Site } from './backed-node.ts';
 
 describe('a node with a backup', { concurrency: 3 }, () => {
   test('resumes on its ports after each one-off command, and keeps one replaced log', async (t) => {

@@ -3,11 +3,11 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { eventually, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
-import { Server } from 'dcache';
-import { Cluster, Node } from '../support/harness.js';
-import { buildReleased, whyNotReleased } from '../support/released.js';
-import { RespWire } from '../support/resp-wire.js';
+import { Server } from '#server';
+import { eventually, onlyInFullRun, temporaryDirectory } from '#testing';
+import { Cluster, Node } from '../support/harness.ts';
+import { buildReleased, whyNotReleased } from '../support/released.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 /** Version 0.4.0, the first with a backup. */
 const commit = '922b91e61b902c39cb2f9a4c83e996c92f3afc77';

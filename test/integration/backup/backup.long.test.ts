@@ -3,9 +3,9 @@ import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { eventually, onlyInFullRun, s3Env, startRealS3 } from '@dcache/testing';
-import { Cluster, clientBin, http, Node, run } from '../support/harness.js';
-import { type BackedNode, Site } from './backed-node.js';
+import { eventually, onlyInFullRun, s3Env, startRealS3 } from '#testing';
+import { Cluster, clientBin, http, Node, run } from '../support/harness.ts';
+import { type BackedNode, Site } from './backed-node.ts';
 
 /** Adds numbers to a set until a write fails. Resolves with those that were acknowledged. */
 async function writeUntilRefused({ redis }: BackedNode, from: number): Promise<string[]> {

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { createHash, randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { eventually, onlyInFullRun, s3Env } from '@dcache/testing';
-import { clientBin, run } from '../support/harness.js';
-import { Site } from './backed-node.js';
+import { eventually, onlyInFullRun, s3Env } from '#testing';
+import { clientBin, run } from '../support/harness.ts';
+import { Site } from './backed-node.ts';
 
 const oldKey = randomBytes(32).toString('base64');
 const newKey = randomBytes(32).toString('base64');

@@ -3,9 +3,9 @@ import { mkdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { eventually, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
-import { Cluster, clientBin, dcacheBin, Node, run } from '../support/harness.js';
-import { buildReleased, whyNotReleased } from '../support/released.js';
+import { eventually, onlyInFullRun, temporaryDirectory } from '#testing';
+import { Cluster, clientBin, dcacheBin, Node, run } from '../support/harness.ts';
+import { buildReleased, whyNotReleased } from '../support/released.ts';
 
 const client = (node: Node, ...args: string[]) =>
   run(process.execPath, [clientBin, '--addr', `127.0.0.1:${node.rpcPort}`, ...args]);

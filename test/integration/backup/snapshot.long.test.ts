@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { Client } from '@dcache/client';
-import { eventually, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
-import { Cluster, clientBin, type Node, run } from '../support/harness.js';
+import { Client } from '#client';
+import { eventually, onlyInFullRun, temporaryDirectory } from '#testing';
+import { Cluster, clientBin, type Node, run } from '../support/harness.ts';
 
 let cluster: Cluster;
 let client: Client;

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { after, describe, type TestContext, test } from 'node:test';
-import { eventually, until } from '@dcache/testing';
-import { type Cache, type CacheError, type CacheOptions, createCache } from 'bcache';
-import { redisBus } from 'bcache/redis';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
-import { http, Node } from '../support/harness.js';
+import { type Cache, type CacheError, type CacheOptions, createCache } from '#bcache';
+import { redisBus } from '#bcache/redis';
+import { eventually, until } from '#testing';
+import { http, Node } from '../support/harness.ts';
 
-const helper = (name: string) => import(new URL(`../test/dist/${name}.js`, import.meta.resolve('bcache')).href);
+const helper = (name: string) => import(new URL(`../test/dist/${name}.js`, import.meta.resolve('#bcache')).href);
 const { testBus } = await helper('bus-suite');
 const { RedisServer, skipRedis } = await helper('redis');
 

@@ -6,13 +6,13 @@ import { writeFileSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { eventually, freePort, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
-import { type Cache, createCache } from 'bcache';
-import { type RedisBusClient, redisBus } from 'bcache/redis';
 import { Cluster, Redis } from 'ioredis';
 import { createClient, createCluster, createSentinel } from 'redis';
+import { type Cache, createCache } from '#bcache';
+import { type RedisBusClient, redisBus } from '#bcache/redis';
+import { eventually, freePort, onlyInFullRun, temporaryDirectory } from '#testing';
 
-const { skipRedis } = await import(new URL('../test/dist/redis.js', import.meta.resolve('bcache')).href);
+const { skipRedis } = await import(new URL('../test/dist/redis.js', import.meta.resolve('#bcache')).href);
 const directory = temporaryDirectory('bcache-failover-');
 const host = '127.0.0.1';
 const ignore = (): void => {};

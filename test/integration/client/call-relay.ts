@@ -3,7 +3,7 @@ import { connect, constants, createServer, type IncomingHttpHeaders, type Server
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import type { TestContext } from 'node:test';
-import { type ErrorCode, errorMetadata, errorTable } from '@dcache/protocol';
+import { type ErrorCode, errorMetadata, errorTable } from '#protocol';
 
 /** A unary call that has reached the relay. */
 export interface RelayedCall {

@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { after, before, type TestContext, test } from 'node:test';
-import { Client } from '@dcache/client';
-import { ClientSession, requestHeaders, unaryCall } from '@dcache/grpc/client';
-import { cacheServiceV1, v1BatchCall, v1BatchRequest, v1DeleteRequest, v1GetManyRequest } from '@dcache/protocol';
-import { until } from '@dcache/testing';
-import { Cluster, http } from '../support/harness.js';
-import { type RelayedCall, startRelay } from './call-relay.js';
+import { Client } from '#client';
+import { ClientSession, requestHeaders, unaryCall } from '#grpc/client';
+import { cacheServiceV1, v1BatchCall, v1BatchRequest, v1DeleteRequest, v1GetManyRequest } from '#protocol';
+import { until } from '#testing';
+import { Cluster, http } from '../support/harness.ts';
+import { type RelayedCall, startRelay } from './call-relay.ts';
 
 let cluster: Cluster;
 let port: number;

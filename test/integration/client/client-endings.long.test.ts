@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { after, before, test } from 'node:test';
-import { clientBin } from '../support/harness.js';
+import { clientBin } from '../support/harness.ts';
 
 /** Tests how a signal ends each command while the server does not respond. */
 

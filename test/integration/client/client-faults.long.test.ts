@@ -6,9 +6,9 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { createServer as createTlsServer } from 'node:tls';
-import { Client } from '@dcache/client';
-import { eventually, onlyInFullRun, TestCa, temporaryDirectory } from '@dcache/testing';
-import { Cluster, clientBin, Node, run } from '../support/harness.js';
+import { Client } from '#client';
+import { eventually, onlyInFullRun, TestCa, temporaryDirectory } from '#testing';
+import { Cluster, clientBin, Node, run } from '../support/harness.ts';
 
 /** Tests the error messages of the command line for wrong arguments and for an unhealthy cluster. */
 

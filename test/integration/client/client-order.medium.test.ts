@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SeededRandom } from '@dcache/base';
-import { Client } from '@dcache/client';
-import { cacheServiceV1 } from '@dcache/protocol';
-import { startRedis } from 'dcache/testing';
-import { type RelayedCall, startRelay } from './call-relay.js';
-import { generate, type Outcome, SequentialModel } from './sequential-model.js';
+import { SeededRandom } from '#base';
+import { Client } from '#client';
+import { cacheServiceV1 } from '#protocol';
+import { startRedis } from '#server/testing';
+import { type RelayedCall, startRelay } from './call-relay.ts';
+import { generate, type Outcome, SequentialModel } from './sequential-model.ts';
 
 const scenarios = ['lost replies', 'aborts', 'failovers', 'a near cache', 'small batches', 'an old server'] as const;
 

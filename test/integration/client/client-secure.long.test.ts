@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { Client, type ClientOptions } from '@dcache/client';
-import { eventually, TestCa, temporaryDirectory } from '@dcache/testing';
-import { clientBin, Node, run } from '../support/harness.js';
+import { Client, type ClientOptions } from '#client';
+import { eventually, TestCa, temporaryDirectory } from '#testing';
+import { clientBin, Node, run } from '../support/harness.ts';
 
 const folder = temporaryDirectory('dcache-client-secure-');
 const full = 'full-access-token-1';

@@ -1,9 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, before, type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { realTimers, SeededRandom } from '@dcache/base';
-import { Client, type ClientOptions, ClientStore } from '@dcache/client';
-import { eventually, until } from '@dcache/testing';
 import {
   type ContextManager,
   context,
@@ -14,11 +11,14 @@ import {
   type TracerProvider,
   trace,
 } from '@opentelemetry/api';
-import { createCache } from 'bcache';
 import { Keyv } from 'keyv';
 import { Keyv as Keyv5 } from 'keyv5';
-import { Cluster, ofCluster } from '../support/harness.js';
-import { type RelayedCall, startRelay } from './call-relay.js';
+import { realTimers, SeededRandom } from '#base';
+import { createCache } from '#bcache';
+import { Client, type ClientOptions, ClientStore } from '#client';
+import { eventually, until } from '#testing';
+import { Cluster, ofCluster } from '../support/harness.ts';
+import { type RelayedCall, startRelay } from './call-relay.ts';
 
 /** Tests what a service relies on: the order of calls, `close`, traces and Keyv. */
 

@@ -1,10 +1,10 @@
 /** Several processes use bcache, with a dcache cluster as their shared second tier. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Client, ClientStore } from '@dcache/client';
-import { freePort, onlyInFullRun, until } from '@dcache/testing';
-import { createCache } from 'bcache';
-import { Cluster } from '../support/harness.js';
+import { createCache } from '#bcache';
+import { Client, ClientStore } from '#client';
+import { freePort, onlyInFullRun, until } from '#testing';
+import { Cluster } from '../support/harness.ts';
 
 const fails = (): never => assert.fail('a filler ran');
 

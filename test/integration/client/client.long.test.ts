@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { Client, type ClientError, type ClientOptions } from '@dcache/client';
-import { eventually, paceLoad } from '@dcache/testing';
-import { Cluster, type Node, ofCluster, run } from '../support/harness.js';
+import { Client, type ClientError, type ClientOptions } from '#client';
+import { eventually, paceLoad } from '#testing';
+import { Cluster, type Node, ofCluster, run } from '../support/harness.ts';
 
 let cluster: Cluster;
 
@@ -37,14 +37,14 @@ test('a client can read what another one has written: values, revisions, time to
 });
 
 test('the example in the README of the client runs unchanged as plain JavaScript', async () => {
-  const text = await readFile(new URL('../../../../packages/client/README.md', import.meta.url), 'utf8');
+  const text = await readFile(new URL('../../../packages/client/README.md', import.meta.url), 'utf8');
   const example = /```js\n(import \{ Client \}[\s\S]*?)```/.exec(text)?.[1] ?? '';
   assert.ok(example.includes("'localhost:9200'"));
   // The file is in the folder of the compiled tests, where Node.js finds the package by its name.
   const file = fileURLToPath(new URL(`./readme-example-${process.pid}.mjs`, import.meta.url));
   await writeFile(
     file,
-    example.replace(/'dcache(\/client)?'/, "'@dcache/client'").replace('localhost:9200', addressOf(cluster.nodes[0]!)),
+    example.replace(/'dcache(\/client)?'/, "'#client'").replace('localhost:9200', addressOf(cluster.nodes[0]!)),
   );
   try {
     assert.deepEqual(await run(process.execPath, [file]), { code: 0, stdout: 'the next one\n', stderr: '' });

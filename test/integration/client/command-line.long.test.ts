@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { eventually, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
-import { Cluster, clientBin, Node, ofCluster, run } from '../support/harness.js';
+import { eventually, onlyInFullRun, temporaryDirectory } from '#testing';
+import { Cluster, clientBin, Node, ofCluster, run } from '../support/harness.ts';
 
 let cluster: Cluster;
 

@@ -1,10 +1,10 @@
 /** Clients leave a node that has stopped responding. No timeout of theirs is short enough to do that here. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { Client } from '@dcache/client';
-import { eventually, freePort } from '@dcache/testing';
-import { Cluster, http, type Node } from '../support/harness.js';
-import { RespWire } from '../support/resp-wire.js';
+import { Client } from '#client';
+import { eventually, freePort } from '#testing';
+import { Cluster, http, type Node } from '../support/harness.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 const sentinelPorts = new Map<string, number>();
 let cluster: Cluster;

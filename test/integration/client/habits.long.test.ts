@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { clientCommands, clientFlags, flagHabits, serverFlags } from '@dcache/base';
-import { onlyInFullRun, temporaryDirectory } from '@dcache/testing';
-import { Cluster, clientBin, dcacheBin, run } from '../support/harness.js';
+import { clientCommands, clientFlags, flagHabits, serverFlags } from '#base';
+import { onlyInFullRun, temporaryDirectory } from '#testing';
+import { Cluster, clientBin, dcacheBin, run } from '../support/harness.ts';
 
 const folder = temporaryDirectory('dcache-habits-');
 

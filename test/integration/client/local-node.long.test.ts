@@ -8,12 +8,12 @@ import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { silentLogger } from '@dcache/base';
-import { registerNode } from '@dcache/base/local-nodes';
-import { freePort, onlyInFullRun } from '@dcache/testing';
-import { type EmbeddedOptions, type EmbeddedRedis, embedRedis } from 'dcache/embedded';
 import { Redis } from 'ioredis';
-import { clientBin, run } from '../support/harness.js';
+import { silentLogger } from '#base';
+import { registerNode } from '#base/local-nodes';
+import { type EmbeddedOptions, type EmbeddedRedis, embedRedis } from '#embedded';
+import { freePort, onlyInFullRun } from '#testing';
+import { clientBin, run } from '../support/harness.ts';
 
 function application(t: TestContext) {
   const cwd = mkdtempSync(join(tmpdir(), 'dcache-local-'));

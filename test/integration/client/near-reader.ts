@@ -3,8 +3,8 @@
  * has processed pending invalidations. Only so can it detect a hit that is older than a value that others have read.
  */
 import { workerData } from 'node:worker_threads';
-import { Client } from '@dcache/client';
-import { turn } from '@dcache/testing';
+import { Client } from '#client';
+import { turn } from '#testing';
 
 /** Shared memory of the threads. See `Known`. */
 export interface ReaderData {

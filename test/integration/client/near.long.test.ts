@@ -4,10 +4,10 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { after, before, describe, test } from 'node:test';
 import { Worker } from 'node:worker_threads';
-import { Client } from '@dcache/client';
-import { onlyInFullRun, paceLoad, turn, until } from '@dcache/testing';
-import { Cluster } from '../support/harness.js';
-import { Known, type ReaderData } from './near-reader.js';
+import { Client } from '#client';
+import { onlyInFullRun, paceLoad, turn, until } from '#testing';
+import { Cluster } from '../support/harness.ts';
+import { Known, type ReaderData } from './near-reader.ts';
 
 describe('a near cache', () => {
   let cluster: Cluster;
@@ -92,7 +92,7 @@ describe('a near cache', () => {
     const known = new Known(keys, numbers);
     const workerData: ReaderData = { address, keys, numbers };
     const readers = [1, 2].map(async () => {
-      const reader = new Worker(new URL('./near-reader.js', import.meta.url), { workerData });
+      const reader = new Worker(new URL('./near-reader.ts', import.meta.url), { workerData });
       // An error in the thread rejects this promise.
       await once(reader, 'exit');
     });

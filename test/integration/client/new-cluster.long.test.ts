@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Client } from '@dcache/client';
-import { eventually } from '@dcache/testing';
-import { http, Node } from '../support/harness.js';
+import { Client } from '#client';
+import { eventually } from '#testing';
+import { http, Node } from '../support/harness.ts';
 
 test('after a restart in memory, old ETags, revisions, sessions, positions and near caches match nothing', async (context) => {
   const node = await Node.create('only');

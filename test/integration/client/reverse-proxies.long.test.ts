@@ -6,9 +6,9 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { after, before, type TestContext, test } from 'node:test';
-import { Client } from '@dcache/client';
-import { type Certificate, eventually, freePort, TestCa, temporaryDirectory } from '@dcache/testing';
-import { Cluster, Node, ofCluster } from '../support/harness.js';
+import { Client } from '#client';
+import { type Certificate, eventually, freePort, TestCa, temporaryDirectory } from '#testing';
+import { Cluster, Node, ofCluster } from '../support/harness.ts';
 
 const directory = temporaryDirectory('dcache-reverse-proxies-');
 let node: Node;

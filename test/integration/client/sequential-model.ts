@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
-import type { SeededRandom } from '@dcache/base';
-import type { CallOptions, Client } from '@dcache/client';
+import type { SeededRandom } from '#base';
+import type { CallOptions, Client } from '#client';
 
 type Values = Record<string, number>;
 

@@ -4,9 +4,9 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Client } from '@dcache/client';
-import { eventually, noThreads, onlyInFullRun } from '@dcache/testing';
-import { Cluster, http, Node } from '../support/harness.js';
+import { Client } from '#client';
+import { eventually, noThreads, onlyInFullRun } from '#testing';
+import { Cluster, http, Node } from '../support/harness.ts';
 
 const command = (...words: string[]): string =>
   `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;

@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { eventually, onlyInFullRun } from '@dcache/testing';
-import { Cluster, http, Node } from '../support/harness.js';
+import { eventually, onlyInFullRun } from '#testing';
+import { Cluster, http, Node } from '../support/harness.ts';
 
 /** The number of members with this status in the gossip pool of the node. */
 async function inPool(node: Node, status: string): Promise<number> {

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { networkInterfaces } from 'node:os';
 import { test } from 'node:test';
-import { eventually, freePort } from '@dcache/testing';
-import { dcacheBin, http } from '../support/harness.js';
+import { eventually, freePort } from '#testing';
+import { dcacheBin, http } from '../support/harness.ts';
 
 /** Starts a node that listens on all addresses. Returns its output, and a function that ends it. */
 async function start(name: string, ...flags: string[]) {

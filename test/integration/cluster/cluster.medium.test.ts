@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { Client } from '@dcache/client';
-import { eventually } from '@dcache/testing';
-import { Cluster, http, Node } from '../support/harness.js';
-import { Load } from '../support/load.js';
+import { Client } from '#client';
+import { eventually } from '#testing';
+import { Cluster, http, Node } from '../support/harness.ts';
+import { Load } from '../support/load.ts';
 
 let cluster: Cluster;
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { type Clock, systemClock, utf8 } from '@dcache/base';
-import { Client } from '@dcache/client';
-import { CommandType, ReadLevel } from '@dcache/protocol';
-import { eventually, freePort, temporaryDirectory, until } from '@dcache/testing';
-import { Server } from 'dcache';
+import { type Clock, systemClock, utf8 } from '#base';
+import { Client } from '#client';
+import { CommandType, ReadLevel } from '#protocol';
+import { Server } from '#server';
+import { eventually, freePort, temporaryDirectory, until } from '#testing';
 
 const minute = 60_000;
 const day = 1_440 * minute;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { eventually, freePort, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
-import { Cluster, Node } from '../support/harness.js';
-import { Load } from '../support/load.js';
+import { eventually, freePort, onlyInFullRun, temporaryDirectory } from '#testing';
+import { Cluster, Node } from '../support/harness.ts';
+import { Load } from '../support/load.ts';
 
 let folder: string;
 let cluster: Cluster;

@@ -1,12 +1,12 @@
 /** A cache and a queue in one cluster. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Client } from '@dcache/client';
-import { eventually, noThreads, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { Batches } from '../support/batches.js';
-import { Cluster, http, ofCluster } from '../support/harness.js';
-import { Sessions } from '../support/sessions.js';
+import { Client } from '#client';
+import { eventually, noThreads, onlyInFullRun, temporaryDirectory } from '#testing';
+import { Batches } from '../support/batches.ts';
+import { Cluster, http, ofCluster } from '../support/harness.ts';
+import { Sessions } from '../support/sessions.ts';
 
 const value = 'x'.repeat(50_000);
 

@@ -8,11 +8,11 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { type Clock, systemClock } from '@dcache/base';
-import { Client } from '@dcache/client';
-import { eventually, freePort, onlyInFullRun, TestCa, temporaryDirectory } from '@dcache/testing';
-import { Server } from 'dcache';
-import { Cluster, dcacheBin, http, Node, run } from '../support/harness.js';
+import { type Clock, systemClock } from '#base';
+import { Client } from '#client';
+import { Server } from '#server';
+import { eventually, freePort, onlyInFullRun, TestCa, temporaryDirectory } from '#testing';
+import { Cluster, dcacheBin, http, Node, run } from '../support/harness.ts';
 
 const isMissing = spawnSync('openssl', ['version']).error !== undefined;
 if (isMissing && process.env['DCACHE_CI'])

@@ -6,8 +6,8 @@ import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { eventually, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
-import { Cluster, http, Node } from '../support/harness.js';
+import { eventually, onlyInFullRun, temporaryDirectory } from '#testing';
+import { Cluster, http, Node } from '../support/harness.ts';
 
 /** Starts three voters and writes a value. The other nodes have no `--join` address of the founder. */
 async function formed(): Promise<{ founder: Node; others: [Node, Node] }> {

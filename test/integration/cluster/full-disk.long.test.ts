@@ -15,9 +15,9 @@ import { appendFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, type TestContext, test } from 'node:test';
-import { eventually, onlyInFullRun } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { type Answer, Cluster, clientBin, http, type Node, run } from '../support/harness.js';
+import { eventually, onlyInFullRun } from '#testing';
+import { type Answer, Cluster, clientBin, http, type Node, run } from '../support/harness.ts';
 
 const mebibyte = 1_048_576;
 /** There are always at least two log files of 16 MiB. A third one does not fit on this disk. */

@@ -5,8 +5,8 @@ import { closeSync, constants, openSync } from 'node:fs';
 import { connect, Socket } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { eventually, freePort, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
-import { dcacheBin, http } from '../support/harness.js';
+import { eventually, freePort, onlyInFullRun, temporaryDirectory } from '#testing';
+import { dcacheBin, http } from '../support/harness.ts';
 
 /** Tests a node whose log output is not read, for example because a pager or a log collector has stopped. */
 

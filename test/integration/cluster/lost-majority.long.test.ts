@@ -1,9 +1,9 @@
 /** A cluster in memory continues after a majority of its nodes has restarted without data. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Change, Client } from '@dcache/client';
-import { eventually, onlyInFullRun } from '@dcache/testing';
-import { Cluster, http, Node } from '../support/harness.js';
+import { type Change, Client } from '#client';
+import { eventually, onlyInFullRun } from '#testing';
+import { Cluster, http, Node } from '../support/harness.ts';
 
 const addressOf = (node: Node): string => `127.0.0.1:${node.rpcPort}`;
 

@@ -3,9 +3,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { Client } from '@dcache/client';
-import { eventually } from '@dcache/testing';
-import { Cluster, clientBin, http, Node, run } from '../support/harness.js';
+import { Client } from '#client';
+import { eventually } from '#testing';
+import { Cluster, clientBin, http, Node, run } from '../support/harness.ts';
 
 const flags = ['--remove-failed-after', '1s'];
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Client } from '@dcache/client';
-import { eventually, freePort, onlyInFullRun, until } from '@dcache/testing';
-import { Server } from 'dcache';
+import { Client } from '#client';
+import { Server } from '#server';
+import { eventually, freePort, onlyInFullRun, until } from '#testing';
 
 test('if an autoscaler ends 13 of 25 nodes at once, among them the leader and all voters, the others serve with all data', {
   skip: onlyInFullRun,

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { Client } from '@dcache/client';
-import { eventually } from '@dcache/testing';
-import { Cluster, http } from '../support/harness.js';
-import { RespWire } from '../support/resp-wire.js';
+import { Client } from '#client';
+import { eventually } from '#testing';
+import { Cluster, http } from '../support/harness.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 let cluster: Cluster;
 

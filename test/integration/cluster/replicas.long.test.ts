@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { SeededRandom } from '@dcache/base';
-import { eventually, onlyInFullRun, turn } from '@dcache/testing';
-import { Cluster, http, type Node } from '../support/harness.js';
+import { SeededRandom } from '#base';
+import { eventually, onlyInFullRun, turn } from '#testing';
+import { Cluster, http, type Node } from '../support/harness.ts';
 
 /** The minimum for a node, so that most entries are evicted again. */
 const maxBytes = 1_048_576;

@@ -3,9 +3,9 @@ import { spawn, spawnSync } from 'node:child_process';
 import { Agent, request } from 'node:http';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { eventually } from '@dcache/testing';
 import { credentials, Client as GrpcClient, Metadata } from '@grpc/grpc-js';
-import { Cluster, type Node } from '../support/harness.js';
+import { eventually } from '#testing';
+import { Cluster, type Node } from '../support/harness.ts';
 
 /** The Python that has the package python3-grpcio from Debian. */
 const python3 = '/usr/bin/python3';
@@ -13,8 +13,8 @@ const hasPython = spawnSync(python3, ['-c', 'import grpc']).status === 0;
 if (!hasPython && process.env['DCACHE_CI'])
   throw new Error('grpc for Python is not installed; on Debian: apt-get install python3-grpcio');
 
-// test/dist/integration -> test/integration
-const pythonLoad = fileURLToPath(new URL('../../../integration/cluster/rolling-load.py', import.meta.url));
+// test/integration -> test/integration
+const pythonLoad = fileURLToPath(new URL('./rolling-load.py', import.meta.url));
 
 /** Clients that use the cluster continuously. */
 interface Load {

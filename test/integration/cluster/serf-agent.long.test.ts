@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { after, before, test } from 'node:test';
-import { eventually, freePort } from '@dcache/testing';
-import { Cluster, run } from '../support/harness.js';
+import { eventually, freePort } from '#testing';
+import { Cluster, run } from '../support/harness.ts';
 
 const isMissing = spawnSync('serf', ['version']).error !== undefined;
 if (isMissing && process.env['DCACHE_CI']) throw new Error('serf is not installed; on Debian: apt-get install serf');

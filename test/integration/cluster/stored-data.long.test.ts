@@ -4,11 +4,11 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { onlyInFullRun, temporaryDirectory } from '@dcache/testing';
-import { createCache } from 'bcache';
-import { Cluster, clientBin, Node, run } from '../support/harness.js';
-import { released } from '../support/released.js';
-import { repliesTo, storedBackupKey, unpackStored } from '../support/stored-data.js';
+import { createCache } from '#bcache';
+import { onlyInFullRun, temporaryDirectory } from '#testing';
+import { Cluster, clientBin, Node, run } from '../support/harness.ts';
+import { released } from '../support/released.ts';
+import { repliesTo, storedBackupKey, unpackStored } from '../support/stored-data.ts';
 
 /** The releases before 0.4.0. */
 const withoutBackup = released.slice(-5);

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { before, test } from 'node:test';
-import { Client } from '@dcache/client';
-import { eventually, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
-import { Cluster, clientBin, type Node, run } from '../support/harness.js';
+import { Client } from '#client';
+import { eventually, onlyInFullRun, temporaryDirectory } from '#testing';
+import { Cluster, clientBin, type Node, run } from '../support/harness.ts';
 
 let folder: string;
 

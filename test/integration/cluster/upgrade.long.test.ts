@@ -5,9 +5,11 @@ import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { SeededRandom } from '@dcache/base';
-import { Client } from '@dcache/client';
-import { encodeLogEntry, errorTable } from '@dcache/protocol';
+import { Redis } from 'ioredis';
+import { SeededRandom } from '#base';
+import { Client } from '#client';
+import { embedRedis } from '#embedded';
+import { encodeLogEntry, errorTable } from '#protocol';
 import {
   type Command,
   CommandType,
@@ -16,18 +18,16 @@ import {
   evictionLevel,
   type Update,
   UpdateType,
-} from '@dcache/protocol/commands';
-import { type NodeVersion, RandomWrites, simulateHolderCrash } from '@dcache/sim';
-import { eventually, freePort, onlyInFullRun, paceLoad, temporaryDirectory } from '@dcache/testing';
-import { CacheStateMachine } from 'dcache';
-import { embedRedis } from 'dcache/embedded';
-import { Redis } from 'ioredis';
-import { Batches } from '../support/batches.js';
-import { Cluster, clientBin, dcacheBin, http, Node, run } from '../support/harness.js';
-import { Load } from '../support/load.js';
-import { RedisLoad } from '../support/redis-load.js';
-import { buildReleased, type Released, released, whyNotReleased } from '../support/released.js';
-import { RespWire } from '../support/resp-wire.js';
+} from '#protocol/commands';
+import { CacheStateMachine } from '#server';
+import { type NodeVersion, RandomWrites, simulateHolderCrash } from '#sim';
+import { eventually, freePort, onlyInFullRun, paceLoad, temporaryDirectory } from '#testing';
+import { Batches } from '../support/batches.ts';
+import { Cluster, clientBin, dcacheBin, http, Node, run } from '../support/harness.ts';
+import { Load } from '../support/load.ts';
+import { RedisLoad } from '../support/redis-load.ts';
+import { buildReleased, type Released, released, whyNotReleased } from '../support/released.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 const addressOf = (node: Node): string => `127.0.0.1:${node.rpcPort}`;
 const folder = temporaryDirectory('dcache-upgrade-');
@@ -633,7 +633,7 @@ test('read leases stay safe with the released version as leader, follower or hol
 }, async () => {
   const packages = new URL('../..', pathToFileURL((await builtRelease()).server));
   // The gossip agents of both versions share one simulated network, so they must have the same class.
-  const pool = new URL('platform/pool.js', import.meta.resolve('@dcache/sim'));
+  const pool = new URL('platform/pool.js', import.meta.resolve('#sim'));
   writeFileSync(new URL('sim/dist/platform/pool.js', packages), `export * from '${pool.href}';`);
   const files = [
     'raft/dist/index.js',

@@ -1,9 +1,9 @@
 /** A cluster has at most `--voters` voters. The other members serve every request, and replace voters that fail. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { eventually, onlyInFullRun } from '@dcache/testing';
-import { Cluster, Node, ofCluster } from '../support/harness.js';
-import { RespWire } from '../support/resp-wire.js';
+import { eventually, onlyInFullRun } from '#testing';
+import { Cluster, Node, ofCluster } from '../support/harness.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 /** A failed voter is replaced after ten seconds, and a removed member later. */
 const patientMs = 90_000;

@@ -6,12 +6,12 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { eventually, FakeS3, freePort, onlyInFullRun, s3Env, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { dcacheBin, http } from '../support/harness.js';
+import { eventually, FakeS3, freePort, onlyInFullRun, s3Env, temporaryDirectory } from '#testing';
+import { dcacheBin, http } from '../support/harness.ts';
 
 const skip = onlyInFullRun || (spawnSync('prometheus', ['--version']).status !== 0 && 'there is no prometheus');
-const rules = fileURLToPath(new URL('../../../../deploy/prometheus/dcache.rules.yaml', import.meta.url));
+const rules = fileURLToPath(new URL('../../../deploy/prometheus/dcache.rules.yaml', import.meta.url));
 const secret = 'the-secret-of-this-test';
 const token = 'the-token-of-prometheus';
 const longMs = 180_000;

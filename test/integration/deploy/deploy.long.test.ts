@@ -4,12 +4,12 @@ import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { eventually, freePort, temporaryDirectory } from '@dcache/testing';
 import { DockerfileParser } from 'dockerfile-ast';
 import { parseAllDocuments } from 'yaml';
-import { clientBin, dcacheBin, run } from '../support/harness.js';
+import { eventually, freePort, temporaryDirectory } from '#testing';
+import { clientBin, dcacheBin, run } from '../support/harness.ts';
 
-const root = fileURLToPath(new URL('../../../../', import.meta.url));
+const root = fileURLToPath(new URL('../../../', import.meta.url));
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
 
 /** Returns the flags in the help text of a program. */
@@ -115,7 +115,7 @@ test('the health check of the image detects whether the server responds', async 
       // A copy without any other module of the server.
       const copy = temporaryDirectory('dcache-check-');
       for (const file of ['package.json', 'bin/healthcheck.js', 'dist/observe/liveness.js'])
-        cpSync(join(root, 'packages/server', file), join(copy, file));
+        cpSync(join(root, 'src/server', file), join(copy, file));
       writeFileSync(join(copy, 'dcache.toml'), `# rpc-port = ${unused}\nrpc-port = ${port}\n`);
       for (const args of [flags, ['--conf', join(copy, 'dcache.toml')]]) {
         const { code, stderr } = await run(process.execPath, [join(copy, 'bin/healthcheck.js'), ...args]);

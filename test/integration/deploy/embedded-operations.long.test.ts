@@ -5,12 +5,12 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { silentLogger } from '@dcache/base';
-import { freePort, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
-import { embedRedis } from 'dcache/embedded';
-import { holds, open, skip } from '../support/browser.js';
-import { clientBin, run } from '../support/harness.js';
-import { noRedis, RedisEngine } from '../support/redis-engine.js';
+import { silentLogger } from '#base';
+import { embedRedis } from '#embedded';
+import { freePort, onlyInFullRun, temporaryDirectory } from '#testing';
+import { holds, open, skip } from '../support/browser.ts';
+import { clientBin, run } from '../support/harness.ts';
+import { noRedis, RedisEngine } from '../support/redis-engine.ts';
 
 const secret = 'the-secret-of-the-application';
 

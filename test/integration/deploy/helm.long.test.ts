@@ -3,9 +3,9 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { temporaryDirectory } from '@dcache/testing';
-import { dcacheBin } from '../support/harness.js';
-import { chart, helm, noHelm, objectsOf, validate } from './helm.js';
+import { temporaryDirectory } from '#testing';
+import { dcacheBin } from '../support/harness.ts';
+import { chart, helm, noHelm, objectsOf, validate } from './helm.ts';
 
 const root = join(chart, '../../..');
 

@@ -5,7 +5,7 @@ import { parseAllDocuments } from 'yaml';
 
 const program = process.env['HELM'] || 'helm';
 
-export const chart: string = fileURLToPath(new URL('../../../../deploy/helm/dcache', import.meta.url));
+export const chart: string = fileURLToPath(new URL('../../../deploy/helm/dcache', import.meta.url));
 
 /** The reason to skip a test. A program that `HELM` names must work. */
 export const noHelm: string | false =

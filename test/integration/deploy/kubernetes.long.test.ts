@@ -5,13 +5,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { eventually, freePort, onlyInFullRun } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { parseAllDocuments } from 'yaml';
-import { dcacheBin } from '../support/harness.js';
-import { chart, helm, noHelm, objectsOf } from './helm.js';
+import { eventually, freePort, onlyInFullRun } from '#testing';
+import { dcacheBin } from '../support/harness.ts';
+import { chart, helm, noHelm, objectsOf } from './helm.ts';
 
-const manifest = fileURLToPath(new URL('../../../../deploy/kubernetes/dcache.yaml', import.meta.url));
+const manifest = fileURLToPath(new URL('../../../deploy/kubernetes/dcache.yaml', import.meta.url));
 const token = 'Zc8q1rX0nT5yQ2wE';
 
 /** Runs the StatefulSet of the manifest on this machine. Each pod is a process with a loopback address of its own. */

@@ -4,11 +4,11 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { eventually, FakeS3, s3Env, TestCa, temporaryDirectory } from '@dcache/testing';
 import { parse } from 'yaml';
-import { Node, run } from '../support/harness.js';
+import { eventually, FakeS3, s3Env, TestCa, temporaryDirectory } from '#testing';
+import { Node, run } from '../support/harness.ts';
 
-const root = fileURLToPath(new URL('../../../../', import.meta.url));
+const root = fileURLToPath(new URL('../../../', import.meta.url));
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
 
 interface Rules {

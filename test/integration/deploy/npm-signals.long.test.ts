@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { eventually, onlyInFullRun } from '@dcache/testing';
-import { http } from '../support/harness.js';
-import { freeTriple, start } from './start-script.js';
+import { eventually, onlyInFullRun } from '#testing';
+import { http } from '../support/harness.ts';
+import { freeTriple, start } from './start-script.ts';
 
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGKILL'] as const)
   test(`${signal} to npm alone stops the nodes, too`, { skip: signal !== 'SIGTERM' && onlyInFullRun }, async () => {

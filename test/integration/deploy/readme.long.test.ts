@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { eventually, freePort } from '@dcache/testing';
-import { http, Node, run } from '../support/harness.js';
+import { eventually, freePort } from '#testing';
+import { http, Node, run } from '../support/harness.ts';
 
 test('the bcache example in the README runs without a warning', async () => {
-  const text = await readFile(new URL('../../../../README.md', import.meta.url), 'utf8');
+  const text = await readFile(new URL('../../../README.md', import.meta.url), 'utf8');
   const example = /```js\n(import \{ createCache \}[\s\S]*?)```/.exec(text)?.[1] ?? '';
   assert.ok(example.includes("from 'dcache/bcache'"));
   assert.ok(example.includes('12345-12360'));
@@ -48,35 +48,35 @@ test('headers that are ignored according to docs/http.md do not change a request
 
 /** Returns the members of an interface or a string union in a source file. */
 async function declaredIn(source: string, name: string, member: RegExp): Promise<string[]> {
-  const text = await readFile(new URL(`../../../../packages/${source}`, import.meta.url), 'utf8');
+  const text = await readFile(new URL(`../../../src/${source}`, import.meta.url), 'utf8');
   const body = new RegExp(`interface ${name}\\b[\\s\\S]*?\\n}|type ${name}\\b[\\s\\S]*?;\\n`).exec(text)?.[0] ?? '';
   return [...body.matchAll(member)].map(([, found]) => found!);
 }
 
 test('the manual of bcache lists every option, event and error code', async () => {
   const pages = ['reference', 'fills', 'events-and-errors'].map((page) =>
-    readFile(new URL(`../../../../docs/bcache/${page}.md`, import.meta.url), 'utf8'),
+    readFile(new URL(`../../../docs/bcache/${page}.md`, import.meta.url), 'utf8'),
   );
   const manual = (await Promise.all(pages)).join();
   const options = [
-    ...(await declaredIn('bcache/src/options.ts', 'CacheOptions', /readonly (\w+)\?:/g)),
-    ...(await declaredIn('bcache/src/net/options.ts', 'NetworkOptions', /readonly (\w+)\?:/g)),
-    ...(await declaredIn('bcache/src/fill/options.ts', 'SetOptions', /readonly (\w+)\?:/g)),
-    ...(await declaredIn('bcache/src/fill/options.ts', 'FillOptions', /readonly (\w+)\?:/g)),
+    ...(await declaredIn('bcache/options.ts', 'CacheOptions', /readonly (\w+)\?:/g)),
+    ...(await declaredIn('bcache/net/options.ts', 'NetworkOptions', /readonly (\w+)\?:/g)),
+    ...(await declaredIn('bcache/fill/options.ts', 'SetOptions', /readonly (\w+)\?:/g)),
+    ...(await declaredIn('bcache/fill/options.ts', 'FillOptions', /readonly (\w+)\?:/g)),
   ];
-  const events = await declaredIn('bcache/src/events/events.ts', 'CacheEvents', /^ {2}'?([\w-]+)'?: \[/gm);
-  const codes = await declaredIn('bcache/src/errors.ts', 'CacheErrorCode', /\| '([\w-]+)'/g);
+  const events = await declaredIn('bcache/events/events.ts', 'CacheEvents', /^ {2}'?([\w-]+)'?: \[/gm);
+  const codes = await declaredIn('bcache/errors.ts', 'CacheErrorCode', /\| '([\w-]+)'/g);
   assert.ok(options.length > 30 && events.length > 12 && codes.length > 14, `${options} ${events} ${codes}`);
   for (const name of [...options, ...events, ...codes]) assert.ok(manual.includes(`\`${name}\``), name);
 });
 
 for (const [source, name, pages] of [
-  ['client/src/options/options.ts', 'ClientOptions', ['packages/client/README.md']],
-  ['embedded/src/options.ts', 'EmbeddedOptions', ['docs/embedded.md', 'docs/backup.md']],
+  ['client/options/options.ts', 'ClientOptions', ['packages/client/README.md']],
+  ['embedded/options.ts', 'EmbeddedOptions', ['docs/embedded.md', 'docs/backup.md']],
 ] as const)
   test(`the manual lists every field of ${name}`, async () => {
     const texts = await Promise.all(
-      pages.map((page) => readFile(new URL(`../../../../${page}`, import.meta.url), 'utf8')),
+      pages.map((page) => readFile(new URL(`../../../${page}`, import.meta.url), 'utf8')),
     );
     const options = await declaredIn(source, name, /^ {2}readonly (\w+)\?:/gm);
     assert.ok(options.length > 5, `${options}`);

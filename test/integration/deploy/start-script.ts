@@ -1,9 +1,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { freePort } from '@dcache/testing';
+import { freePort } from '#testing';
 
-const script = fileURLToPath(new URL('../../../../scripts/start.mjs', import.meta.url));
+const script = fileURLToPath(new URL('../../../scripts/start.mjs', import.meta.url));
 
 /** Returns the first of three consecutive free ports, which do not overlap with the three from `taken` on. */
 export async function freeTriple(taken = 0): Promise<number> {

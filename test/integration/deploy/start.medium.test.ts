@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { test } from 'node:test';
-import { eventually, onlyOnLinux } from '@dcache/testing';
-import { http, run } from '../support/harness.js';
-import { freeTriple, start } from './start-script.js';
+import { eventually, onlyOnLinux } from '#testing';
+import { http, run } from '../support/harness.ts';
+import { freeTriple, start } from './start-script.ts';
 
 test('npm start starts three nodes, prints examples that work, and Ctrl-C leaves no processes and files', {
   skip: onlyOnLinux,

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { eventually, temporaryDirectory } from '@dcache/testing';
-import { clientBin, Node, run } from '../support/harness.js';
-import { noRedis, RedisEngine } from '../support/redis-engine.js';
-import { RespWire } from '../support/resp-wire.js';
+import { eventually, temporaryDirectory } from '#testing';
+import { clientBin, Node, run } from '../support/harness.ts';
+import { noRedis, RedisEngine } from '../support/redis-engine.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 const many = Array.from({ length: 3_000 }, (_, at) => `${at % 2 === 0 ? 'item ' : ''}${at}`);
 const library =

@@ -5,16 +5,16 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
-import { SeededRandom } from '@dcache/base';
-import { Client, type ClientError } from '@dcache/client';
-import { eventually, until } from '@dcache/testing';
 import { credentials, Client as GrpcClient } from '@grpc/grpc-js';
 import { Redis } from 'ioredis';
-import { EngineChanges, stringsOf } from '../support/engine-changes.js';
-import { Node } from '../support/harness.js';
-import { engineSeeds, generatedTestServer, noRedis, RedisEngine } from '../support/redis-engine.js';
-import { RespWire } from '../support/resp-wire.js';
-import { StampedCounter } from '../support/stamped-counter.js';
+import { SeededRandom } from '#base';
+import { Client, type ClientError } from '#client';
+import { eventually, until } from '#testing';
+import { EngineChanges, stringsOf } from '../support/engine-changes.ts';
+import { Node } from '../support/harness.ts';
+import { engineSeeds, generatedTestServer, noRedis, RedisEngine } from '../support/redis-engine.ts';
+import { RespWire } from '../support/resp-wire.ts';
+import { StampedCounter } from '../support/stamped-counter.ts';
 
 const tags = ['a', 'b', 'c', 'd'];
 /** Each tag has a counter, a busy counter, a list and a key that is never modified. */

@@ -4,13 +4,13 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { SeededRandom } from '@dcache/base';
-import { Client } from '@dcache/client';
-import { eventually } from '@dcache/testing';
-import { type Operation, OperationGenerator, stateOf, type Target } from '../support/engine-operations.js';
-import { Node } from '../support/harness.js';
-import { engineSeeds, generatedTestServer, noRedis, RedisEngine } from '../support/redis-engine.js';
-import { RespWire } from '../support/resp-wire.js';
+import { SeededRandom } from '#base';
+import { Client } from '#client';
+import { eventually } from '#testing';
+import { type Operation, OperationGenerator, stateOf, type Target } from '../support/engine-operations.ts';
+import { Node } from '../support/harness.ts';
+import { engineSeeds, generatedTestServer, noRedis, RedisEngine } from '../support/redis-engine.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 const operationsPerSeed = 50;
 

@@ -6,10 +6,10 @@ import { spawn } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { eventually, freePort, TestCa, temporaryDirectory } from '@dcache/testing';
-import { http, Node } from '../support/harness.js';
-import { noRedis, RedisEngine } from '../support/redis-engine.js';
-import { RespWire } from '../support/resp-wire.js';
+import { eventually, freePort, TestCa, temporaryDirectory } from '#testing';
+import { http, Node } from '../support/harness.ts';
+import { noRedis, RedisEngine } from '../support/redis-engine.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 /** Starts a node in front of an engine, and calls `use` with the node and a connection to it. */
 async function withNode(

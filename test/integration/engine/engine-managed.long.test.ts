@@ -1,12 +1,12 @@
 /** Uses a node whose engine has the published limits of managed services. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { Client } from '@dcache/client';
-import { eventually } from '@dcache/testing';
-import { Node } from '../support/harness.js';
-import { startManagedEngine } from '../support/managed-engine.js';
-import { noRedis } from '../support/redis-engine.js';
-import { RespWire } from '../support/resp-wire.js';
+import { Client } from '#client';
+import { eventually } from '#testing';
+import { Node } from '../support/harness.ts';
+import { startManagedEngine } from '../support/managed-engine.ts';
+import { noRedis } from '../support/redis-engine.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 /** The node works without these commands, but tries them. */
 const optionalCommands = ['client id', 'function', 'role'];

@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { eventually } from '@dcache/testing';
-import { Node } from '../support/harness.js';
-import { noRedis, RedisEngine } from '../support/redis-engine.js';
-import { RespWire } from '../support/resp-wire.js';
+import { eventually } from '#testing';
+import { Node } from '../support/harness.ts';
+import { noRedis, RedisEngine } from '../support/redis-engine.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 describe('with a Redis Cluster as the engine,', { skip: noRedis }, () => {
   let engine: RedisEngine;

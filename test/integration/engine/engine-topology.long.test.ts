@@ -5,11 +5,11 @@ import { writeFileSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
-import { eventually, freePort, onlyOnLinux, TestCa, temporaryDirectory } from '@dcache/testing';
-import { EngineChanges } from '../support/engine-changes.js';
-import { http, Node } from '../support/harness.js';
-import { noRedis, RedisEngine } from '../support/redis-engine.js';
-import { RespWire } from '../support/resp-wire.js';
+import { eventually, freePort, onlyOnLinux, TestCa, temporaryDirectory } from '#testing';
+import { EngineChanges } from '../support/engine-changes.ts';
+import { http, Node } from '../support/harness.ts';
+import { noRedis, RedisEngine } from '../support/redis-engine.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 async function startEngine(t: TestContext, primaries: number, flags: readonly string[] = []): Promise<RedisEngine> {
   const engine = await RedisEngine.start(primaries, flags);

@@ -1,10 +1,10 @@
 /** What differs between the versions of an engine. To test another one, put its `redis-server` first in the `PATH`. */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { eventually } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { Node } from '../support/harness.js';
-import { noRedis, RedisEngine } from '../support/redis-engine.js';
+import { eventually } from '#testing';
+import { Node } from '../support/harness.ts';
+import { noRedis, RedisEngine } from '../support/redis-engine.ts';
 
 describe('with an engine', { skip: noRedis }, () => {
   let engine: RedisEngine;

@@ -5,10 +5,10 @@ import { spawn } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { Client } from '@dcache/client';
-import { eventually, isFullRun, temporaryDirectory, until } from '@dcache/testing';
-import { Cluster, clientBin, Node, run } from '../support/harness.js';
-import { noRedis, RedisEngine } from '../support/redis-engine.js';
+import { Client } from '#client';
+import { eventually, isFullRun, temporaryDirectory, until } from '#testing';
+import { Cluster, clientBin, Node, run } from '../support/harness.ts';
+import { noRedis, RedisEngine } from '../support/redis-engine.ts';
 
 const here = dirname(fileURLToPath(import.meta.url));
 

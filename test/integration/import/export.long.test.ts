@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { after, before, type TestContext, test } from 'node:test';
-import { eventually, isFullRun, onlyInFullRun } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { Cluster, clientBin, run } from '../support/harness.js';
-import { noRedis, RedisEngine } from '../support/redis-engine.js';
-import { Link } from './import-links.js';
-import { contentOf, fill, Importer } from './import-sources.js';
+import { eventually, isFullRun, onlyInFullRun } from '#testing';
+import { Cluster, clientBin, run } from '../support/harness.ts';
+import { noRedis, RedisEngine } from '../support/redis-engine.ts';
+import { Link } from './import-links.ts';
+import { contentOf, fill, Importer } from './import-sources.ts';
 
 let cluster: Cluster;
 let source: Redis;

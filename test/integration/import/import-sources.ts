@@ -1,8 +1,8 @@
 /** What the tests of `dcache-client import` share. */
 import { spawn } from 'node:child_process';
-import { eventually } from '@dcache/testing';
 import type { Redis } from 'ioredis';
-import { clientBin } from '../support/harness.js';
+import { eventually } from '#testing';
+import { clientBin } from '../support/harness.ts';
 
 /** A running `dcache-client import` or `export`. */
 export class Importer {

@@ -6,13 +6,13 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { after, before, beforeEach, describe, type TestContext, test } from 'node:test';
 import { gzipSync } from 'node:zlib';
-import { eventually, freePort, onlyInFullRun, TestCa, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { newRedis } from '../../fuzz/newer.js';
-import { Cluster, clientBin, type Node, run } from '../support/harness.js';
-import { noRedis, RedisEngine } from '../support/redis-engine.js';
-import { Link } from './import-links.js';
-import { contentOf, fill, Importer } from './import-sources.js';
+import { eventually, freePort, onlyInFullRun, TestCa, temporaryDirectory } from '#testing';
+import { newRedis } from '../../fuzz/newer.ts';
+import { Cluster, clientBin, type Node, run } from '../support/harness.ts';
+import { noRedis, RedisEngine } from '../support/redis-engine.ts';
+import { Link } from './import-links.ts';
+import { contentOf, fill, Importer } from './import-sources.ts';
 
 const programs = { 'the installed Redis': 'redis-server', 'Redis 8': newRedis(), Valkey: process.env['VALKEY_SERVER'] };
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { Client } from '@dcache/client';
-import { type Answer, Cluster, clientBin, http, type Node, run } from '../support/harness.js';
+import { Client } from '#client';
+import { type Answer, Cluster, clientBin, http, type Node, run } from '../support/harness.ts';
 
 let cluster: Cluster;
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Client } from '@dcache/client';
-import { until } from '@dcache/testing';
-import { Server } from 'dcache';
-import { clientBin, http, run } from '../support/harness.js';
-import { RespWire } from '../support/resp-wire.js';
+import { Client } from '#client';
+import { Server } from '#server';
+import { until } from '#testing';
+import { clientBin, http, run } from '../support/harness.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 test('with a default ttl, a write can still request no expiry, in every protocol', async () => {
   const addr = '127.0.0.1:0';

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
 import { test } from 'node:test';
-import { eventually, freePort, temporaryDirectory } from '@dcache/testing';
-import { proxyArguments } from '../support/failover-recipes.js';
-import { Cluster, http } from '../support/harness.js';
+import { eventually, freePort, temporaryDirectory } from '#testing';
+import { proxyArguments } from '../support/failover-recipes.ts';
+import { Cluster, http } from '../support/harness.ts';
 
 const programs = ['haproxy', 'nginx'] as const;
 const skip = programs.some((program) => spawnSync(program, ['-v']).error) && 'a proxy is not installed';

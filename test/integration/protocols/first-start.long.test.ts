@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { type TestContext, test } from 'node:test';
-import { eventually, freePort } from '@dcache/testing';
-import { clientBin, dcacheBin, http, run } from '../support/harness.js';
-import { RespWire } from '../support/resp-wire.js';
+import { eventually, freePort } from '#testing';
+import { clientBin, dcacheBin, http, run } from '../support/harness.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 /** Starts `dcache` with only these flags and its ports. Returns a request in each protocol. */
 async function start(t: TestContext, ...flags: string[]) {

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { utf8 } from '@dcache/base';
+import { credentials, Client as GrpcClient, Metadata, type ServiceError } from '@grpc/grpc-js';
+import { service as healthService } from 'grpc-health-check';
+import { utf8 } from '#base';
 import {
   adminService,
   cacheServiceV1,
@@ -17,11 +19,9 @@ import {
   v1SetRequest,
   v1StatusRequest,
   v1TransferLeadershipRequest,
-} from '@dcache/protocol';
-import { eventually, onlyInFullRun } from '@dcache/testing';
-import { credentials, Client as GrpcClient, Metadata, type ServiceError } from '@grpc/grpc-js';
-import { service as healthService } from 'grpc-health-check';
-import { Cluster, type Node, ofCluster } from '../support/harness.js';
+} from '#protocol';
+import { eventually, onlyInFullRun } from '#testing';
+import { Cluster, type Node, ofCluster } from '../support/harness.ts';
 
 let cluster: Cluster;
 const clients = new Map<Node, GrpcClient>();

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { Cluster, http, type Node, ofCluster } from '../support/harness.js';
+import { Cluster, http, type Node, ofCluster } from '../support/harness.ts';
 
 let cluster: Cluster;
 

@@ -3,8 +3,8 @@ import { Agent, request } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { eventually, temporaryDirectory } from '@dcache/testing';
-import { Node } from '../support/harness.js';
+import { eventually, temporaryDirectory } from '#testing';
+import { Node } from '../support/harness.ts';
 
 /** The values exceed the size of two log segments, so that the node must open more files. */
 const writes = 100;

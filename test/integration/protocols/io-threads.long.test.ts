@@ -7,8 +7,8 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { eventually, freePort, onlyInFullRun, noThreads as skip, temporaryDirectory } from '@dcache/testing';
-import { dcacheBin, http } from '../support/harness.js';
+import { eventually, freePort, onlyInFullRun, noThreads as skip, temporaryDirectory } from '#testing';
+import { dcacheBin, http } from '../support/harness.ts';
 
 const suites = {
   'gRPC calls': 'protocols/grpc.long',
@@ -38,7 +38,7 @@ describe('with two I/O threads in each node', { skip }, () => {
       const env: NodeJS.ProcessEnv = { ...process.env, DCACHE_IO_THREADS: '2' };
       // Set by the test runner. With it, the other tests would report to this one.
       delete env['NODE_TEST_CONTEXT'];
-      const path = fileURLToPath(new URL(`../${suite}.test.js`, import.meta.url));
+      const path = fileURLToPath(new URL(`../${suite}.test.ts`, import.meta.url));
       const child = spawn(process.execPath, ['--test', '--test-reporter=tap', '--test-name-pattern', pattern, path], {
         env,
         stdio: 'pipe',

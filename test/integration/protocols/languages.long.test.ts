@@ -7,11 +7,11 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect } from 'node:tls';
 import { fileURLToPath } from 'node:url';
-import { type Certificate, eventually, onlyInFullRun, TestCa, temporaryDirectory } from '@dcache/testing';
-import { codeOf } from '../support/failover-recipes.js';
-import { Cluster, clientBin, Node, run } from '../support/harness.js';
+import { type Certificate, eventually, onlyInFullRun, TestCa, temporaryDirectory } from '#testing';
+import { codeOf } from '../support/failover-recipes.ts';
+import { Cluster, clientBin, Node, run } from '../support/harness.ts';
 
-const root = fileURLToPath(new URL('../../../../', import.meta.url));
+const root = fileURLToPath(new URL('../../../', import.meta.url));
 const missing = ['protoc-gen-go-grpc', 'ccache'].find((program) => !existsSync(`/usr/bin/${program}`));
 const skip = onlyInFullRun || (!process.env['DCACHE_CI'] && missing !== undefined && `${missing} is not installed`);
 const tokenOf = (team: string): string => `${team}-secret-0123456789`;

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { randomBytes, randomInt } from 'node:crypto';
 import { after, before, type TestContext, test } from 'node:test';
-import { SeededRandom } from '@dcache/base';
-import { Client } from '@dcache/client';
 import { Redis } from 'ioredis';
-import { Cluster, type Node, ofCluster } from '../support/harness.js';
-import { noRedis, RedisEngine } from '../support/redis-engine.js';
+import { SeededRandom } from '#base';
+import { Client } from '#client';
+import { Cluster, type Node, ofCluster } from '../support/harness.ts';
+import { noRedis, RedisEngine } from '../support/redis-engine.ts';
 
 const noise = randomBytes(2_000_000);
 let cluster: Cluster;

@@ -3,11 +3,11 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { eventually, freePort } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { clientBin, dcacheBin, http, run } from '../support/harness.js';
+import { eventually, freePort } from '#testing';
+import { clientBin, dcacheBin, http, run } from '../support/harness.ts';
 
-const root = new URL('../../../../', import.meta.url);
+const root = new URL('../../../', import.meta.url);
 const goPage = readFileSync(new URL('docs/coming-from-go.md', root), 'utf8');
 const blocksOf = (page: string, language: string): string[] =>
   [...page.matchAll(/^```(\w+)\n(.*?)^```/gms)].filter(([, name]) => name === language).map(([, , code]) => code!);

@@ -3,15 +3,15 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fromUtf8 } from '@dcache/base';
-import { Client } from '@dcache/client';
-import { eventually, noThreads } from '@dcache/testing';
-import { embedRedis } from 'dcache/embedded';
-import { startRedis } from 'dcache/testing';
-import { type RelayedCall, startRelay } from '../client/call-relay.js';
-import { Cluster, http, Node } from '../support/harness.js';
-import { noRedis, RedisEngine } from '../support/redis-engine.js';
-import { RespWire } from '../support/resp-wire.js';
+import { fromUtf8 } from '#base';
+import { Client } from '#client';
+import { embedRedis } from '#embedded';
+import { startRedis } from '#server/testing';
+import { eventually, noThreads } from '#testing';
+import { type RelayedCall, startRelay } from '../client/call-relay.ts';
+import { Cluster, http, Node } from '../support/harness.ts';
+import { noRedis, RedisEngine } from '../support/redis-engine.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 interface Started {
   readonly port: number;

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, type TestContext, test } from 'node:test';
-import { eventually, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import type { Page } from 'playwright-core';
-import { holds, open, screens, shots, skip } from '../support/browser.js';
-import { Cluster, http, Node } from '../support/harness.js';
+import { eventually, temporaryDirectory } from '#testing';
+import { holds, open, screens, shots, skip } from '../support/browser.ts';
+import { Cluster, http, Node } from '../support/harness.ts';
 
 const options = { skip, timeout: 120_000 };
 const markup = '<img src=x onerror=alert(1)>';

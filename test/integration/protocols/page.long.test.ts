@@ -3,10 +3,10 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
-import { eventually, FakeS3, s3Env, temporaryDirectory } from '@dcache/testing';
 import type { Page } from 'playwright-core';
-import { holds, open, screens, shots, skip } from '../support/browser.js';
-import { Cluster, http, Node } from '../support/harness.js';
+import { eventually, FakeS3, s3Env, temporaryDirectory } from '#testing';
+import { holds, open, screens, shots, skip } from '../support/browser.ts';
+import { Cluster, http, Node } from '../support/harness.ts';
 
 /** How long the page runs before the screenshots, in milliseconds. */
 const shotDelayMs = Number(process.env['PAGE_SCREENSHOT_DELAY_MS'] ?? 5_000);

@@ -6,11 +6,11 @@ import { writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { eventually, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
-import { embedRedis } from 'dcache/embedded';
-import { startRedis } from 'dcache/testing';
-import { Cluster, dcacheBin, http, Node } from '../support/harness.js';
-import { noRedis, RedisEngine } from '../support/redis-engine.js';
+import { embedRedis } from '#embedded';
+import { startRedis } from '#server/testing';
+import { eventually, onlyInFullRun, temporaryDirectory } from '#testing';
+import { Cluster, dcacheBin, http, Node } from '../support/harness.ts';
+import { noRedis, RedisEngine } from '../support/redis-engine.ts';
 
 process.env['UPSTASH_DISABLE_TELEMETRY'] = '1';
 const require = createRequire(import.meta.url);

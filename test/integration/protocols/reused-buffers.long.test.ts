@@ -8,12 +8,12 @@ import https from 'node:https';
 import { buffer } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { SeededRandom } from '@dcache/base';
-import { Client } from '@dcache/client';
-import { eventually, noThreads, onlyInFullRun, TestCa, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { Node } from '../support/harness.js';
-import { noRedis, RedisEngine } from '../support/redis-engine.js';
+import { SeededRandom } from '#base';
+import { Client } from '#client';
+import { eventually, noThreads, onlyInFullRun, TestCa, temporaryDirectory } from '#testing';
+import { Node } from '../support/harness.ts';
+import { noRedis, RedisEngine } from '../support/redis-engine.ts';
 
 const noise = randomBytes(2_000_000);
 const directory = temporaryDirectory('dcache-reused-');

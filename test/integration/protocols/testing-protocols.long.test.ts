@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { afterEach, test } from 'node:test';
-import { fromUtf8 } from '@dcache/base';
-import { Client } from '@dcache/client';
-import { startRedis, type TestRedis } from 'dcache/testing';
 import { Redis } from 'ioredis';
+import { fromUtf8 } from '#base';
+import { Client } from '#client';
+import { startRedis, type TestRedis } from '#server/testing';
 
 const cleanups: (() => unknown)[] = [];
 

@@ -8,9 +8,9 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { type Change, Client, type ClientError } from '@dcache/client';
-import { eventually, onlyInFullRun, until } from '@dcache/testing';
-import { http, Node } from '../support/harness.js';
+import { type Change, Client, type ClientError } from '#client';
+import { eventually, onlyInFullRun, until } from '#testing';
+import { http, Node } from '../support/harness.ts';
 
 describe('a node with many watches', { skip: onlyInFullRun }, () => {
   const reader = 'reader-token-0123456789';

@@ -6,9 +6,9 @@ import { writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, afterEach, before, describe, test } from 'node:test';
-import { type Change, Client } from '@dcache/client';
-import { eventually, paceLoad, until } from '@dcache/testing';
-import { Cluster, clientBin, http, Node } from '../support/harness.js';
+import { type Change, Client } from '#client';
+import { eventually, paceLoad, until } from '#testing';
+import { Cluster, clientBin, http, Node } from '../support/harness.ts';
 
 const textOf = ({ kind, key }: Change): string => `${kind} ${Buffer.from(key)}`;
 

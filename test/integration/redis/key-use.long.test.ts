@@ -1,14 +1,14 @@
 /** Which commands count as a use of a key, and so protect it from eviction. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { SeededRandom } from '@dcache/base';
-import { definitions } from 'dcache/simulation';
-import { startRedis } from 'dcache/testing';
-import { CommandGenerator, fillCommands } from '../../fuzz/generator.js';
-import { newRedis } from '../../fuzz/newer.js';
-import { Peer } from '../../fuzz/peer.js';
-import { type Words, wordsOf } from '../../fuzz/words.js';
-import { RedisEngine } from '../support/redis-engine.js';
+import { SeededRandom } from '#base';
+import { definitions } from '#server/simulation';
+import { startRedis } from '#server/testing';
+import { CommandGenerator, fillCommands } from '../../fuzz/generator.ts';
+import { newRedis } from '../../fuzz/newer.ts';
+import { Peer } from '../../fuzz/peer.ts';
+import { type Words, wordsOf } from '../../fuzz/words.ts';
+import { RedisEngine } from '../support/redis-engine.ts';
 
 const flood = Array.from({ length: 12 }, (_, at) => ['SET', `other${at}`, 'x'.repeat(5_000)]);
 

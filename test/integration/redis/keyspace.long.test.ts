@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { after, before, describe, test } from 'node:test';
-import { eventually, freePort, spawnRedis, whyNoRedis } from '@dcache/testing';
-import { Cluster, Node } from '../support/harness.js';
-import { RespWire } from '../support/resp-wire.js';
+import { eventually, freePort, spawnRedis, whyNoRedis } from '#testing';
+import { Cluster, Node } from '../support/harness.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 const words = (line: string): string[] => line.split(' ').map((word) => (word === "''" ? '' : word));
 

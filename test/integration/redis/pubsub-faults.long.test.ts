@@ -5,12 +5,12 @@ import { createServer } from 'node:http';
 import { type AddressInfo, connect, createServer as createTcpServer } from 'node:net';
 import { pipeline } from 'node:stream';
 import { after, before, type TestContext, test } from 'node:test';
-import { eventually, onlyInFullRun } from '@dcache/testing';
 import { createAdapter } from '@socket.io/redis-adapter';
 import { Redis } from 'ioredis';
 import { Server } from 'socket.io';
 import { io } from 'socket.io-client';
-import { Cluster, http, type Node } from '../support/harness.js';
+import { eventually, onlyInFullRun } from '#testing';
+import { Cluster, http, type Node } from '../support/harness.ts';
 
 let cluster: Cluster;
 before(async () => {

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { after, before, describe, test } from 'node:test';
-import { eventually } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { Cluster, ofCluster } from '../support/harness.js';
-import { RespWire } from '../support/resp-wire.js';
+import { eventually } from '#testing';
+import { Cluster, ofCluster } from '../support/harness.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 describe('a cluster whose clients tell each other something', () => {
   let cluster: Cluster;

@@ -1,9 +1,9 @@
 /** Scripts of clients of all nodes write one key. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { eventually } from '@dcache/testing';
-import { Cluster, type Node, ofCluster } from '../support/harness.js';
-import { RespWire } from '../support/resp-wire.js';
+import { eventually } from '#testing';
+import { Cluster, type Node, ofCluster } from '../support/harness.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 const increment = "return {redis.call('INCR', KEYS[1]), ARGV[1]}";
 

@@ -7,9 +7,9 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { promisify } from 'node:util';
-import { eventually, freePort, spawnRedis, temporaryDirectory, whyNoRedis } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { Node, ofCluster } from '../support/harness.js';
+import { eventually, freePort, spawnRedis, temporaryDirectory, whyNoRedis } from '#testing';
+import { Node, ofCluster } from '../support/harness.ts';
 
 const skip = whyNoRedis();
 const library = "#!lua name=tools\nredis.register_function('one', function() return 1 end)";

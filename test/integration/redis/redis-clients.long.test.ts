@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { after, before, describe, test } from 'node:test';
-import { eventually } from '@dcache/testing';
 import { createClient } from 'redis';
-import { Cluster, ofCluster } from '../support/harness.js';
+import { eventually } from '#testing';
+import { Cluster, ofCluster } from '../support/harness.ts';
 
 /** The Python that has the package python3-redis from Debian. */
 const python = '/usr/bin/python3';

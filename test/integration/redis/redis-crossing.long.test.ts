@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { noThreads, onlyInFullRun, seedCount } from '@dcache/testing';
-import type { Counts } from '../../fuzz/comparison.js';
-import { CrossingSearch } from '../../fuzz/crossing.js';
-import { allPlaces } from '../../fuzz/crossing-places.js';
+import { noThreads, onlyInFullRun, seedCount } from '#testing';
+import type { Counts } from '../../fuzz/comparison.ts';
+import { CrossingSearch } from '../../fuzz/crossing.ts';
+import { allPlaces } from '../../fuzz/crossing-places.ts';
 
 const seedsPerPlace = seedCount(20, 2);
 const counts: Counts = { commands: 0, compared: 0, succeeded: new Set(), differences: new Map() };

@@ -1,10 +1,10 @@
 /** Databases of Redis clients, and what clients of other protocols see of them. */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { Client } from '@dcache/client';
-import { eventually } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { Node, ofCluster } from '../support/harness.js';
+import { Client } from '#client';
+import { eventually } from '#testing';
+import { Node, ofCluster } from '../support/harness.ts';
 
 describe('with clients of two databases,', ofCluster, () => {
   let node: Node;

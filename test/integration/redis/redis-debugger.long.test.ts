@@ -4,10 +4,10 @@ import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, type TestContext, test } from 'node:test';
-import { eventually, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { Node, ofCluster } from '../support/harness.js';
-import { noRedis, RedisEngine } from '../support/redis-engine.js';
+import { eventually, onlyInFullRun, temporaryDirectory } from '#testing';
+import { Node, ofCluster } from '../support/harness.ts';
+import { noRedis, RedisEngine } from '../support/redis-engine.ts';
 
 const script = String.raw`local a = 1
 local t = {1, 2.5, 'x\n', {k = true}, 1e20, {}, {[2] = 'é'}} -- é

@@ -1,11 +1,11 @@
 /** A draining node sends the clients of its Redis Cluster port to the leader. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { eventually, freePort } from '@dcache/testing';
 import { Cluster as IoCluster } from 'ioredis';
 import { createCluster } from 'redis';
-import { Cluster } from '../support/harness.js';
-import { RespWire } from '../support/resp-wire.js';
+import { eventually, freePort } from '#testing';
+import { Cluster } from '../support/harness.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 test('a draining leader redirects Cluster clients, except where that would fail their requests', async (t) => {
   const ports: Record<string, number> = { node1: await freePort(), node2: await freePort() };

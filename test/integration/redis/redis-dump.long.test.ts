@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { after, before, describe, test } from 'node:test';
-import { eventually, freePort, spawnRedis, whyNoRedis } from '@dcache/testing';
-import { startRedis, type TestRedis } from 'dcache/testing';
 import { Redis } from 'ioredis';
+import { startRedis, type TestRedis } from '#server/testing';
+import { eventually, freePort, spawnRedis, whyNoRedis } from '#testing';
 
 const long = 'long '.repeat(5_000);
 const numbers = [

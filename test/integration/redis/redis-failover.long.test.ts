@@ -8,10 +8,10 @@ import { createInterface } from 'node:readline';
 import { after, before, describe, type TestContext, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { eventually, onlyInFullRun } from '@dcache/testing';
 import { Cluster as IoCluster, Redis } from 'ioredis';
 import { createCluster, createSentinel } from 'redis';
-import { Cluster, type Node } from '../support/harness.js';
+import { eventually, onlyInFullRun } from '#testing';
+import { Cluster, type Node } from '../support/harness.ts';
 
 /** A client during the failover. */
 interface Visitor {
@@ -48,7 +48,7 @@ const clients: Readonly<Record<string, (nodes: readonly Node[]) => Promise<Visit
   },
 };
 
-const programs = fileURLToPath(new URL('../../../programs/', import.meta.url));
+const programs = fileURLToPath(new URL('../../programs/', import.meta.url));
 const isInCi = process.env['DCACHE_CI'] !== undefined;
 const python = ['/usr/bin/python3', 'redis-failover.py', '-c', 'import redis'] as const;
 const ruby = ['ruby', 'redis-failover.rb', '-e', 'require "redis"'] as const;

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { eventually, freePort, spawnRedis, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { newRedis } from '../../fuzz/newer.js';
-import { Cluster, clientBin, ofCluster, run } from '../support/harness.js';
+import { eventually, freePort, spawnRedis, temporaryDirectory } from '#testing';
+import { newRedis } from '../../fuzz/newer.ts';
+import { Cluster, clientBin, ofCluster, run } from '../support/harness.ts';
 
 let cluster: Cluster;
 let clients: [Redis, Redis, Redis];

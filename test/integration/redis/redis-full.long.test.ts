@@ -1,9 +1,9 @@
 /** Changes in a cache that is full and evicts nothing, as queues need it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { eventually } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { Node, ofCluster } from '../support/harness.js';
+import { eventually } from '#testing';
+import { Node, ofCluster } from '../support/harness.ts';
 
 const add = "redis.call('SET', KEYS[1], ARGV[1]) return redis.call('SET', KEYS[2], ARGV[1])";
 const remove = "return redis.call('DEL', KEYS[1])";

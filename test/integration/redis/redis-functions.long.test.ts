@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { eventually, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { Cluster, clientBin, http, Node, ofCluster, run } from '../support/harness.js';
+import { eventually, temporaryDirectory } from '#testing';
+import { Cluster, clientBin, http, Node, ofCluster, run } from '../support/harness.ts';
 
 const library = (name: string, body: string): string =>
   `#!lua name=${name}\nredis.register_function('${name}', function(keys, args) ${body} end)`;

@@ -2,15 +2,15 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SeededRandom } from '@dcache/base';
-import { onlyInFullRun, seedCount } from '@dcache/testing';
-import { Arena, whyNotFuzzed } from '../../fuzz/arena.js';
-import { BlockSearch } from '../../fuzz/blocks.js';
-import { caseOf, describeCase } from '../../fuzz/cases.js';
-import { CommandGenerator, dataCommands, fillCommands } from '../../fuzz/generator.js';
-import { observers } from '../../fuzz/observers.js';
-import { examine, runSeed } from '../../fuzz/search.js';
-import { engine } from '../support/harness.js';
+import { SeededRandom } from '#base';
+import { onlyInFullRun, seedCount } from '#testing';
+import { Arena, whyNotFuzzed } from '../../fuzz/arena.ts';
+import { BlockSearch } from '../../fuzz/blocks.ts';
+import { caseOf, describeCase } from '../../fuzz/cases.ts';
+import { CommandGenerator, dataCommands, fillCommands } from '../../fuzz/generator.ts';
+import { observers } from '../../fuzz/observers.ts';
+import { examine, runSeed } from '../../fuzz/search.ts';
+import { engine } from '../support/harness.ts';
 
 const skip = whyNotFuzzed || (engine !== undefined && 'an engine holds the data');
 const seeds = seedCount(50);

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { type TestContext, test } from 'node:test';
-import { Client } from '@dcache/client';
-import { eventually, onlyInFullRun } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { Node, ofCluster } from '../support/harness.js';
-import { noRedis } from '../support/redis-engine.js';
+import { Client } from '#client';
+import { eventually, onlyInFullRun } from '#testing';
+import { Node, ofCluster } from '../support/harness.ts';
+import { noRedis } from '../support/redis-engine.ts';
 
 async function start(t: TestContext, ...flags: string[]): Promise<{ port: number; redis: Redis }> {
   const node = (await Node.create('n1', ['--grpc', '--resp', ...flags])).start('--bootstrap');

@@ -6,10 +6,10 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { eventually, temporaryDirectory } from '@dcache/testing';
-import { Node } from '../support/harness.js';
-import { RespWire } from '../support/resp-wire.js';
-import { samples, setup, withoutSample } from './redis-keys.js';
+import { eventually, temporaryDirectory } from '#testing';
+import { Node } from '../support/harness.ts';
+import { RespWire } from '../support/resp-wire.ts';
+import { samples, setup, withoutSample } from './redis-keys.ts';
 
 const [writerToken, readerToken] = ['a-token-that-may-write-1', 'a-token-that-may-read'];
 

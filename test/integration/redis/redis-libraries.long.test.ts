@@ -6,7 +6,6 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { after, before, describe, test } from 'node:test';
-import { eventually } from '@dcache/testing';
 import KeyvRedis from '@keyv/redis';
 import { Redlock } from '@sesamecare-oss/redlock';
 import { createAdapter } from '@socket.io/redis-adapter';
@@ -20,7 +19,8 @@ import { RateLimiterRedis } from 'rate-limiter-flexible';
 import { createClient } from 'redis';
 import { Server as SocketServer } from 'socket.io';
 import { io } from 'socket.io-client';
-import { Cluster } from '../support/harness.js';
+import { eventually } from '#testing';
+import { Cluster } from '../support/harness.ts';
 
 declare module 'express-session' {
   interface SessionData {

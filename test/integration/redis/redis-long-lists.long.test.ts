@@ -1,9 +1,9 @@
 /** Commands with tens of thousands of arguments run in steps or parts. They have the same result as in a transaction. */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { onlyInFullRun } from '@dcache/testing';
-import { Cluster, type Node, ofCluster } from '../support/harness.js';
-import { RespWire } from '../support/resp-wire.js';
+import { onlyInFullRun } from '#testing';
+import { Cluster, type Node, ofCluster } from '../support/harness.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 type Words = readonly string[];
 

@@ -1,9 +1,9 @@
 /** Scripts that block a node for seconds. The cluster keeps its leader. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { onlyInFullRun } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { Cluster, ofCluster } from '../support/harness.js';
+import { onlyInFullRun } from '#testing';
+import { Cluster, ofCluster } from '../support/harness.ts';
 
 const jobs = 20_000;
 const prefix = `bull:${'long-name-'.repeat(4)}:`;

@@ -1,4 +1,4 @@
-import { SeededRandom } from '@dcache/base';
+import { SeededRandom } from '#base';
 
 const numbers = [
   ...[7, 8, 15, 16, 31, 32, 53].flatMap((power) => [`2^${power}`, `2^${power}-1`, `-2^${power}`, `-2^${power}-1`]),

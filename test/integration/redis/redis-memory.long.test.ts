@@ -1,8 +1,8 @@
 /** A request of a few bytes cannot make a node copy or expand gigabytes. */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { startRedis, type TestRedis } from 'dcache/testing';
-import { RespWire } from '../support/resp-wire.js';
+import { startRedis, type TestRedis } from '#server/testing';
+import { RespWire } from '../support/resp-wire.ts';
 
 const large = 'x'.repeat(1_000_000);
 const refused = /^-ERR this request reads or creates more than \d+ bytes; request fewer/;

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { after, before, beforeEach, describe, test } from 'node:test';
-import { eventually } from '@dcache/testing';
-import { Cluster, type Node, ofCluster } from '../support/harness.js';
-import { RespWire } from '../support/resp-wire.js';
+import { eventually } from '#testing';
+import { Cluster, type Node, ofCluster } from '../support/harness.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 const digestOf = (script: string): string => createHash('sha1').update(script).digest('hex');
 

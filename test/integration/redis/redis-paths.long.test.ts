@@ -3,21 +3,21 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { type TestContext, test } from 'node:test';
-import { SeededRandom } from '@dcache/base';
-import { eventually, freePort, seedCount, spawnRedis, whyNoRedis } from '@dcache/testing';
-import { definitions, commands as table } from 'dcache/simulation';
 import { Redis } from 'ioredis';
-import type { Mode } from '../../fuzz/cases.js';
-import { readers } from '../../fuzz/comparison.js';
-import type { Reply } from '../../fuzz/connection.js';
-import { differences, equivalentOf, mayChangeScores, replacementOf } from '../../fuzz/differences.js';
-import { CommandGenerator, dataCommands, fillCommands } from '../../fuzz/generator.js';
-import { repliesOf, requestsOf } from '../../fuzz/modes.js';
-import { isNewer, newRedis } from '../../fuzz/newer.js';
-import { normalForm } from '../../fuzz/normal-form.js';
-import { Peer } from '../../fuzz/peer.js';
-import type { Words } from '../../fuzz/words.js';
-import { Cluster } from '../support/harness.js';
+import { SeededRandom } from '#base';
+import { definitions, commands as table } from '#server/simulation';
+import { eventually, freePort, seedCount, spawnRedis, whyNoRedis } from '#testing';
+import type { Mode } from '../../fuzz/cases.ts';
+import { readers } from '../../fuzz/comparison.ts';
+import type { Reply } from '../../fuzz/connection.ts';
+import { differences, equivalentOf, mayChangeScores, replacementOf } from '../../fuzz/differences.ts';
+import { CommandGenerator, dataCommands, fillCommands } from '../../fuzz/generator.ts';
+import { repliesOf, requestsOf } from '../../fuzz/modes.ts';
+import { isNewer, newRedis } from '../../fuzz/newer.ts';
+import { normalForm } from '../../fuzz/normal-form.ts';
+import { Peer } from '../../fuzz/peer.ts';
+import type { Words } from '../../fuzz/words.ts';
+import { Cluster } from '../support/harness.ts';
 
 const skip = whyNoRedis();
 /** For a longer search: `DCACHE_PATH_SEEDS=5000`. */

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { after, before, describe, test } from 'node:test';
-import { eventually, onlyInFullRun } from '@dcache/testing';
-import { Cluster, ofCluster } from '../support/harness.js';
-import { RespWire } from '../support/resp-wire.js';
+import { eventually, onlyInFullRun } from '#testing';
+import { Cluster, ofCluster } from '../support/harness.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 const script = (text: string, key: string, ...args: string[]): string[] => ['EVAL', text, '1', key, ...args];
 const push = (key: string, value: string): string[] =>

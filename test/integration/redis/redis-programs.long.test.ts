@@ -7,11 +7,11 @@ import { execFile, spawnSync } from 'node:child_process';
 import { after, before, describe, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { onlyInFullRun } from '@dcache/testing';
-import { Cluster } from '../support/harness.js';
+import { onlyInFullRun } from '#testing';
+import { Cluster } from '../support/harness.ts';
 
 const run = promisify(execFile);
-const programs = fileURLToPath(new URL('../../../programs/', import.meta.url));
+const programs = fileURLToPath(new URL('../../programs/', import.meta.url));
 const isInCi = process.env['DCACHE_CI'] !== undefined;
 
 /** The command for each program, and a probe that fails if one of its libraries is missing. */

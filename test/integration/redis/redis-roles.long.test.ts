@@ -5,16 +5,16 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { eventually, freePort, temporaryDirectory } from '@dcache/testing';
 import { Cluster as IoCluster, Redis } from 'ioredis';
 import { createSentinel } from 'redis';
-import { Cluster, type Node, run } from '../support/harness.js';
-import { RespWire } from '../support/resp-wire.js';
+import { eventually, freePort, temporaryDirectory } from '#testing';
+import { Cluster, type Node, run } from '../support/harness.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 type Role = 'plain' | 'sentinel' | 'cluster';
 
 const host = '127.0.0.1';
-const programs = fileURLToPath(new URL('../../../programs/', import.meta.url));
+const programs = fileURLToPath(new URL('../../programs/', import.meta.url));
 const folder = temporaryDirectory('dcache-roles-');
 const ports = new Map<string, Record<Role, number>>();
 const cleanups: (() => void)[] = [];

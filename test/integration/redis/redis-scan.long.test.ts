@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { onlyInFullRun, temporaryDirectory } from '@dcache/testing';
-import { Connection } from '../../fuzz/connection.js';
-import { Cluster, http, type Node, ofCluster } from '../support/harness.js';
+import { onlyInFullRun, temporaryDirectory } from '#testing';
+import { Connection } from '../../fuzz/connection.ts';
+import { Cluster, http, type Node, ofCluster } from '../support/harness.ts';
 
 const names = Array.from({ length: 3_000 }, (_, at) => `key:${at}`);
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { onlyInFullRun } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { Cluster } from '../support/harness.js';
+import { onlyInFullRun } from '#testing';
+import { Cluster } from '../support/harness.ts';
 
 // The transactions must arrive within a second.
 test('a node that shuts down lets open transactions finish, and does not wait forever for a forgotten WATCH', {

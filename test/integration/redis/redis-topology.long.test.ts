@@ -1,9 +1,9 @@
 /** What nodes tell Redis clients about the cluster, as Sentinel and as Redis Cluster. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { eventually } from '@dcache/testing';
 import { Cluster as IoCluster, Redis } from 'ioredis';
-import { Cluster, http, type Node } from '../support/harness.js';
+import { eventually } from '#testing';
+import { Cluster, http, type Node } from '../support/harness.ts';
 
 /** The name that the nodes announce, in place of the address on which they listen. */
 const host = 'localhost';

@@ -1,9 +1,9 @@
 /** Redis clients that wait for data with BLPOP and similar commands, on several nodes. */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { eventually } from '@dcache/testing';
-import { Cluster, ofCluster } from '../support/harness.js';
-import { RespWire } from '../support/resp-wire.js';
+import { eventually } from '#testing';
+import { Cluster, ofCluster } from '../support/harness.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 const bulk = (...texts: readonly string[]): string =>
   [`*${texts.length}\r\n`, ...texts.map((text) => `$${text.length}\r\n${text}\r\n`)].join('');

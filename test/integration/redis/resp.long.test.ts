@@ -4,11 +4,11 @@ import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { SeededRandom } from '@dcache/base';
-import { eventually, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
-import { Cluster, http, Node } from '../support/harness.js';
-import { RespWire } from '../support/resp-wire.js';
+import { SeededRandom } from '#base';
+import { eventually, temporaryDirectory } from '#testing';
+import { Cluster, http, Node } from '../support/harness.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 /** Continues to reconnect while its node is down. */
 const clientOf = (port: number): Redis =>

@@ -1,8 +1,8 @@
 /** Redis clients with client-side caching are notified when a key changes on any node. */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { Cluster } from '../support/harness.js';
-import { RespWire } from '../support/resp-wire.js';
+import { Cluster } from '../support/harness.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 const invalid = (...keys: readonly string[]): string =>
   `>2\r\n$10\r\ninvalidate\r\n*${keys.length}\r\n${keys.map((key) => `$${key.length}\r\n${key}\r\n`).join('')}`;

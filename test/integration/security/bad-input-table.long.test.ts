@@ -19,11 +19,11 @@ import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { type Clock, systemClock } from '@dcache/base';
-import { Client } from '@dcache/client';
-import { eventually, freePort, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
-import { Server } from 'dcache';
-import { dcacheBin, http, Node, run } from '../support/harness.js';
+import { type Clock, systemClock } from '#base';
+import { Client } from '#client';
+import { Server } from '#server';
+import { eventually, freePort, onlyInFullRun, temporaryDirectory } from '#testing';
+import { dcacheBin, http, Node, run } from '../support/harness.ts';
 
 const folder = temporaryDirectory('dcache-bad-');
 let node: Node;

@@ -3,8 +3,8 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { eventually, freePort, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
-import { clientBin, dcacheBin, http, Node, run } from '../support/harness.js';
+import { eventually, freePort, onlyInFullRun, temporaryDirectory } from '#testing';
+import { clientBin, dcacheBin, http, Node, run } from '../support/harness.ts';
 
 let node: Node;
 

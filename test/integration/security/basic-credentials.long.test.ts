@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { eventually, temporaryDirectory } from '@dcache/testing';
-import { Node } from '../support/harness.js';
+import { eventually, temporaryDirectory } from '#testing';
+import { Node } from '../support/harness.ts';
 
 test('HTTP takes a token as a Basic password, but never asks a browser for one', async (t) => {
   const directory = temporaryDirectory('dcache-basic-');

@@ -3,8 +3,8 @@ import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 
-const server = fileURLToPath(new URL('../../../../packages/server/bin/dcache.js', import.meta.url));
-const client = fileURLToPath(new URL('../../../../packages/client/bin/dcache-client.js', import.meta.url));
+const server = fileURLToPath(new URL('../../../src/bin/dcache.ts', import.meta.url));
+const client = fileURLToPath(new URL('../../../src/bin/dcache-client.ts', import.meta.url));
 
 test('the error for a mistyped command line does not repeat a password', () => {
   const url = 'redis://:hunter2@127.0.0.1:1';

@@ -11,12 +11,12 @@ import { type TestContext, test } from 'node:test';
 import { connect as connectTls } from 'node:tls';
 import { pathToFileURL } from 'node:url';
 import { inspect } from 'node:util';
-import { eventually, freePort, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
-import { type EmbeddedOptions, type EmbeddedRedis, embedRedis } from 'dcache/embedded';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
-import { clientBin, dcacheBin, run } from '../support/harness.js';
-import { RespWire } from '../support/resp-wire.js';
+import { type EmbeddedOptions, type EmbeddedRedis, embedRedis } from '#embedded';
+import { eventually, freePort, onlyInFullRun, temporaryDirectory } from '#testing';
+import { clientBin, dcacheBin, run } from '../support/harness.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 const secret = 'the-secret-of-this-cluster';
 const nextSecret = 'the-secret-after-a-rotation';

@@ -9,7 +9,7 @@ import { readFileSync } from 'node:fs';
 import { connect as connectHttp2 } from 'node:http2';
 import { connect, createServer, type Socket } from 'node:net';
 import { after, before, test } from 'node:test';
-import { SeededRandom, utf8 } from '@dcache/base';
+import { SeededRandom, utf8 } from '#base';
 import {
   cacheService,
   cacheServiceV1,
@@ -17,9 +17,9 @@ import {
   v1DeleteRequest,
   v1GetManyRequest,
   v1SetRequest,
-} from '@dcache/protocol';
-import { eventually } from '@dcache/testing';
-import { Node } from '../support/harness.js';
+} from '#protocol';
+import { eventually } from '#testing';
+import { Node } from '../support/harness.ts';
 
 const seed = Number(process.env['FUZZ_SEED'] ?? 20_261_122);
 const runs = Number(process.env['FUZZ_RUNS'] ?? 400);

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { connect as connectTls } from 'node:tls';
 import { fileURLToPath } from 'node:url';
-import { eventually, freePort, TestCa, temporaryDirectory } from '@dcache/testing';
 import { parse } from 'yaml';
-import { Cluster, clientBin, dcacheBin, http, Node, run } from '../support/harness.js';
+import { eventually, freePort, TestCa, temporaryDirectory } from '#testing';
+import { Cluster, clientBin, dcacheBin, http, Node, run } from '../support/harness.ts';
 
 const isMissing = spawnSync('openssl', ['version']).error !== undefined;
 if (isMissing && process.env['DCACHE_CI'])
@@ -190,7 +190,7 @@ test('every node and the client report a member that could not restart', { skip 
 });
 
 test("the manual's certificates pass strict verification, and its tokens fit into a URL", { skip }, async () => {
-  const manual = readFileSync(new URL('../../../../docs/security.md', import.meta.url), 'utf8');
+  const manual = readFileSync(new URL('../../../docs/security.md', import.meta.url), 'utf8');
   const verify = ['sslserver', 'sslclient'].map(
     (purpose) => `openssl verify -x509_strict -purpose ${purpose} -CAfile nodes-ca.pem node1.pem`,
   );
@@ -224,7 +224,7 @@ test('with CAs for clients and for peers, certificates of both are accepted, as 
   const own = nodesCa.issue('both');
   const ca = ['--server-tls-ca-file', clientsCa.cert, '--peer-tls-ca-file', nodesCa.cert];
   const node = await Node.create('both', [...withCertificate(own), ...ca]);
-  const manual = readFileSync(fileURLToPath(new URL('../../../../docs/security.md', import.meta.url)), 'utf8');
+  const manual = readFileSync(fileURLToPath(new URL('../../../docs/security.md', import.meta.url)), 'utf8');
   const { readinessProbe } = parse(/```yaml\n([\s\S]*?)```/.exec(manual)![1]!);
   const [, ...args] = (readinessProbe.exec.command as string[]).map((word) =>
     word

@@ -5,13 +5,13 @@ import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { Client } from '@dcache/client';
-import { adminService, cacheService, cacheServiceV1, type GrpcMethod, v1BatchCall } from '@dcache/protocol';
-import { eventually, noThreads, temporaryDirectory } from '@dcache/testing';
 import { credentials, Client as GrpcClient, Metadata, type StatusObject, status } from '@grpc/grpc-js';
 import { Redis } from 'ioredis';
-import { clientBin, http, Node, run } from '../support/harness.js';
-import { noRedis, RedisEngine } from '../support/redis-engine.js';
+import { Client } from '#client';
+import { adminService, cacheService, cacheServiceV1, type GrpcMethod, v1BatchCall } from '#protocol';
+import { eventually, noThreads, temporaryDirectory } from '#testing';
+import { clientBin, http, Node, run } from '../support/harness.ts';
+import { noRedis, RedisEngine } from '../support/redis-engine.ts';
 
 const attributes = {
   admin: '',

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { after, before, type TestContext } from 'node:test';
-import { eventually, onlyInFullRun } from '@dcache/testing';
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
+import { eventually, onlyInFullRun } from '#testing';
 
 const executablePath = '/usr/bin/chromium';
 /** The folder for screenshots. Without it, none are taken. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { slotOf } from '@dcache/protocol/commands';
-import { eventually } from '@dcache/testing';
-import type { RedisEngine } from './redis-engine.js';
+import { slotOf } from '#protocol/commands';
+import { eventually } from '#testing';
+import type { RedisEngine } from './redis-engine.ts';
 
 type Server = RedisEngine['nodes'][number];
 

@@ -1,8 +1,8 @@
 /** Random operations over HTTP, gRPC and RESP whose results are the same with and without an engine. */
-import type { Random } from '@dcache/base';
-import type { Client, ClientError } from '@dcache/client';
-import { type Answer, http } from './harness.js';
-import type { RespWire } from './resp-wire.js';
+import type { Random } from '#base';
+import type { Client, ClientError } from '#client';
+import { type Answer, http } from './harness.ts';
+import type { RespWire } from './resp-wire.ts';
 
 /** A node, and a connection to it for each protocol. */
 export interface Target {

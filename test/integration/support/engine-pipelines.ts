@@ -1,4 +1,4 @@
-import type { SeededRandom } from '@dcache/base';
+import type { SeededRandom } from '#base';
 
 type Line = readonly (string | number)[];
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 
 /** Returns the first code block of a language below a heading of the manual. */
 export function codeOf(page: string, heading: string, language: string): string {
-  const text = readFileSync(new URL(`../../../../docs/${page}`, import.meta.url), 'utf8');
+  const text = readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8');
   return text.split(`# ${heading}\n`)[1]!.split(`\`\`\`${language}\n`)[1]!.split('```')[0]!;
 }
 

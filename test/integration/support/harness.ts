@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { Agent, type IncomingHttpHeaders, request } from 'node:http';
-import { clientBin, dcacheBin, eventually, forceIoThreads, freePort, isFullRun } from '@dcache/testing';
+import { clientBin, dcacheBin, eventually, forceIoThreads, freePort, isFullRun } from '#testing';
 
 forceIoThreads();
 // Also if a file runs without `npm test`.

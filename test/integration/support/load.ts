@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Node } from './harness.js';
+import type { Node } from './harness.ts';
 
 /** Clients that write increasing numbers, and record which writes were acknowledged. */
 export class Load {

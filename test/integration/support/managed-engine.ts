@@ -1,8 +1,8 @@
 import { connect, createServer } from 'node:net';
 import type { TestContext } from 'node:test';
-import { ReplyReader, requestBytes } from '@dcache/protocol/commands';
-import { eventually, freePort } from '@dcache/testing';
-import { RedisEngine } from './redis-engine.js';
+import { ReplyReader, requestBytes } from '#protocol/commands';
+import { eventually, freePort } from '#testing';
+import { RedisEngine } from './redis-engine.ts';
 
 /** The limit of ElastiCache Serverless. */
 const maxArguments = 3_999;

@@ -2,8 +2,8 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { eventually, freePort, seedCount, whyNoRedis } from '@dcache/testing';
-import { RespWire } from './resp-wire.js';
+import { eventually, freePort, seedCount, whyNoRedis } from '#testing';
+import { RespWire } from './resp-wire.ts';
 
 const slots = 16_384;
 

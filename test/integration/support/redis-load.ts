@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
-import { eventually } from '@dcache/testing';
-import type { Node } from './harness.js';
-import { RespWire } from './resp-wire.js';
+import { eventually } from '#testing';
+import type { Node } from './harness.ts';
+import { RespWire } from './resp-wire.ts';
 
 type Commands = readonly (readonly string[])[];
 

@@ -1,4 +1,4 @@
-import { SeededRandom } from '@dcache/base';
+import { SeededRandom } from '#base';
 
 const errors = [
   ...['GEOADD g 200 1 x', 'GEOADD g a 1 x', 'GEOADD g NX 1 1', 'GEOADD g NX XX 1 1 a', 'GEODIST g Palermo Catania xx'],

@@ -4,12 +4,12 @@ import { mkdir, readdir, readFile, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
-import { run } from './harness.js';
+import { run } from './harness.ts';
 
 // Released versions have no such scale, and all members of a cluster need the same election timeout.
 process.env['RAFT_TEST_TIMEOUT_SCALE'] = '1';
 
-const root = fileURLToPath(new URL('../../../..', import.meta.url));
+const root = fileURLToPath(new URL('../../..', import.meta.url));
 
 /** The released commits, newest first, with their versions. This version must open the data of all of them. */
 export const releasedVersions = {

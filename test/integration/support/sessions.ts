@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { eventually } from '@dcache/testing';
-import type { Node } from './harness.js';
-import { RespWire } from './resp-wire.js';
+import { eventually } from '#testing';
+import type { Node } from './harness.ts';
+import { RespWire } from './resp-wire.ts';
 
 const value = 'x'.repeat(4_000);
 /** About 250 sessions fit. */

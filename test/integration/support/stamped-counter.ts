@@ -1,7 +1,7 @@
 import { setTimeout } from 'node:timers/promises';
-import { utf8 } from '@dcache/base';
-import { cacheServiceV1, type GrpcMethod, v1IncrementRequest, v1OpenSessionRequest } from '@dcache/protocol';
 import { type Client as GrpcClient, Metadata } from '@grpc/grpc-js';
+import { utf8 } from '#base';
+import { cacheServiceV1, type GrpcMethod, v1IncrementRequest, v1OpenSessionRequest } from '#protocol';
 
 /** How long a copy of a write may take before the next copy is sent. */
 const repeatAfterMs = 200;

@@ -2,7 +2,7 @@
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib';
-import { RespWire } from './resp-wire.js';
+import { RespWire } from './resp-wire.ts';
 
 export interface Expected {
   /** The values of keys that were written over HTTP. */
@@ -11,7 +11,7 @@ export interface Expected {
   readonly reads: readonly (readonly [command: readonly string[], reply: string])[];
 }
 
-const fileOf = (commit: string): URL => new URL(`../../../stored/${commit.slice(0, 8)}.json.br`, import.meta.url);
+const fileOf = (commit: string): URL => new URL(`../../stored/${commit.slice(0, 8)}.json.br`, import.meta.url);
 
 export function packStored(commit: string, directory: string, expected: Expected): void {
   const names = readdirSync(directory, { recursive: true, encoding: 'utf8' }).filter((name) =>

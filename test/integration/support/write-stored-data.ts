@@ -1,7 +1,7 @@
 /*
  * Builds the releases that are named by their commits, and lets each write its file in `test/stored`:
  *
- *   node test/dist/integration/support/write-stored-data.js COMMIT...
+ *   node test/integration/support/write-stored-data.ts COMMIT...
  *
  * Each release gets all commands below, and stores what it knows. Add the data types of a new release here first.
  */
@@ -10,9 +10,9 @@ import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { Cluster, http, Node, run } from './harness.js';
-import { buildReleased } from './released.js';
-import { packStored, repliesTo, storedBackupKey } from './stored-data.js';
+import { Cluster, http, Node, run } from './harness.ts';
+import { buildReleased } from './released.ts';
+import { packStored, repliesTo, storedBackupKey } from './stored-data.ts';
 
 const many = (item: (at: number) => string): string => Array.from({ length: 600 }, (_, at) => item(at)).join(' ');
 /** The year 2100, in seconds. */

@@ -1,5 +1,0 @@
-import { embeddedModule } from '@dcache/testing';
-import type { embedRedis as built } from '#src/index.js';
-
-/** `embedRedis` of the packed workspace if there is one, because its threads start faster. */
-export const embedRedis: typeof built = (await import(embeddedModule)).embedRedis;

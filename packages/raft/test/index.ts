@@ -1,3 +1,0 @@
-/** A disk and a network in memory, for the tests and simulations of other packages. */
-export { MemoryNetwork } from './memory-network.js';
-export { SimulatedDisk } from './simulated-disk.js';

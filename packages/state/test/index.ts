@@ -1,2 +1,0 @@
-/** Helpers for the tests of other packages. */
-export { cut, del, Machine, set } from './state-machine.js';

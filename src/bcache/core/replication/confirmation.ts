@@ -1,0 +1,28 @@
+// Tells whether a peer has applied the changes that this node has made so far.
+//
+// Example: a deletes k with its update 7. Once b reports that it has seen 7 updates from a, no read on b returns the
+// deleted value.
+
+import type { ReplicatorContext } from './context.ts';
+
+/** For each origin (one run of a node), the dot (issue time) of an update. */
+export type KnownUpdates = ReadonlyMap<string, number>;
+
+/**
+ * Returns the latest updates that this node knows from itself and its peers. Those of the peers count too, because the
+ * result of an `update` call is issued by the key's coordinator.
+ */
+export function knownUpdates({ own, positions, peerOrigins }: ReplicatorContext): KnownUpdates {
+  const updates = new Map([[own.origin, own.dot]]);
+  const aheadDots = positions.ahead();
+  for (const origin of peerOrigins.values())
+    updates.set(origin, Math.max(positions.dot(origin), aheadDots.get(origin) ?? 0));
+  return updates;
+}
+
+/** Whether a peer's latest report covers these updates. */
+export function hasApplied({ peerReports }: ReplicatorContext, peer: string, updates: KnownUpdates): boolean {
+  const dots = new Map(peerReports.get(peer)?.entries.map(({ origin, dot }) => [origin, dot]));
+  for (const [origin, dot] of updates) if ((dots.get(origin) ?? 0) < dot) return false;
+  return true;
+}

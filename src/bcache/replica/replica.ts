@@ -1,0 +1,484 @@
+import { redactKey } from '#base';
+import { deletionRecord } from '../core/deletions/deletions.ts';
+import { keyHash } from '../core/deletions/hashed-tombstones.ts';
+import type { Space } from '../core/memory/space.ts';
+import { type Change, ChangeKind, noTags, prefixTag } from '../core/record/change.ts';
+import {
+  addToPart,
+  type Counter,
+  decodeCounterTags,
+  encodeCounterTags,
+  expiryRange,
+  isCounter,
+  mergeCounters,
+  partId,
+  totalOf,
+  withoutExpiredParts,
+} from '../core/record/counter.ts';
+import { type Stored, sizeOf, UnreadableValue } from '../core/record/entry.ts';
+import { Suspensions, shiftExpiry, withLag, withoutLag } from '../core/record/suspensions.ts';
+import { compareVersions, rankOf, type Version } from '../core/record/version.ts';
+import { Replicator } from '../core/replication/replicator.ts';
+import { toCounter } from '../core/store/counters.ts';
+import { merge, type Source } from '../core/store/merge.ts';
+import { LocalStore } from '../core/store/store.ts';
+import { CacheError } from '../errors.ts';
+import { createPolicy } from '../eviction/policies.ts';
+import { type Copier, createCopier } from '../value/copy.ts';
+import { detachedCopy } from '../value/own-text.ts';
+import type { ReplicaOptions } from './replica-options.ts';
+
+export interface WriteOptions {
+  /** The time to live, or Infinity for no expiry. */
+  readonly ttlMs: number;
+  readonly graceMs?: number;
+  readonly tags?: readonly string[];
+}
+
+/** A validated copy of a value, along with its encoding. */
+export interface PreparedValue extends Stored {
+  readonly bytes: Uint8Array;
+}
+
+/** A running filler or updater. */
+export interface RunningFill {
+  /** The stamp of its result. */
+  readonly stamp: number;
+  /** Lets peers accept the result despite its old stamp (`certainty.ts`). Call it just before storing the result. */
+  vouch(): void;
+  /** Stops watching the key. Call it once, after the result was stored or the fill has failed. */
+  end(): void;
+}
+
+/** Size of the hashed tombstone table in a cluster. It ignores `maxKeys`, because nodes exchange their tombstones. */
+const sharedTombstones = 65_536;
+
+/** The fill duration of a value that did not come from a filler. */
+const noFillMs = 0;
+
+/** Maximum number of parts of a counter. A record has space for 1,024 tags. */
+const maxParts = 500;
+
+/**
+ * A node writes its increments to the second tier within this time. Until then, a counter read from there may be
+ * missing some.
+ */
+const tierWriteDelayMs = 10_000;
+
+/**
+ * A node's values and replication state, with no clocks, sockets or timers. The driver or a simulation supplies the
+ * time and executes the effects that `replicator.take()` returns. Fields are private so that serializers cannot expose
+ * cached values.
+ *
+ * A version has two logical times: `stamp` orders the write against other writes, and `dot` is when its record was
+ * issued. They differ for a fill, which is stamped when its filler starts, and for a record that is issued again.
+ *
+ * The origin of a record is the run of the node that wrote it. A fill loads a value by running the `getOrSet` callback,
+ * the filler. The second tier is the external store behind the cache. This class is exported, so its public members
+ * keep their released names.
+ */
+export class Replica {
+  readonly #store: LocalStore;
+  readonly #replicator: Replicator;
+  readonly #copier: Copier;
+  readonly #isShared: boolean;
+  readonly #onWrite: ((change: Change) => void) | undefined;
+  readonly #suspensions = new Suspensions();
+  #monotonicMs = 0;
+  #wallMs = 0;
+  #suspendedMs = 0;
+
+  constructor(options: ReplicaOptions) {
+    this.#copier = createCopier(options.copy, options.codec);
+    this.#isShared = options.isShared;
+    this.#onWrite = options.onWrite;
+    this.#store = new LocalStore({
+      ...(options.isShared && { hashedTombstones: sharedTombstones }),
+      ...options,
+      createPolicy: (slots, capacity) => createPolicy(options.eviction, slots, capacity),
+      hashSeed: options.random.below(2 ** 32),
+      codec: this.copier,
+      now: options.now ?? (() => this.#monotonicMs),
+      clusterOffset: () => this.replicator.nowMs - this.#monotonicMs,
+    });
+    this.#replicator = new Replicator({ ...options, store: this.store });
+    if (options.isShared) this.store.deletions.hashedTombstones.keepOverflow();
+  }
+
+  get store(): LocalStore {
+    return this.#store;
+  }
+
+  get replicator(): Replicator {
+    return this.#replicator;
+  }
+
+  get copier(): Copier {
+    return this.#copier;
+  }
+
+  /**
+   * Reports the current time. Call it before handling each event. `suspendedMs` is the total time for which the machine
+   * has been suspended.
+   */
+  advance(wallMs: number, monotonicMs: number, suspendedMs = 0): void {
+    // If the machine was suspended since the last call, capture the clock offset from before the suspension.
+    const offsetMs = suspendedMs > this.#suspendedMs ? this.replicator.nowMs - this.#monotonicMs : undefined;
+    this.#monotonicMs = monotonicMs;
+    this.#wallMs = wallMs;
+    this.#suspendedMs = suspendedMs;
+    this.replicator.advance(wallMs, monotonicMs, suspendedMs);
+    if (offsetMs !== undefined) this.#suspensions.add(this.replicator.stamp(), offsetMs);
+  }
+
+  /**
+   * Shortens the TTL of a record from a file or the second tier to account for suspensions of the machine. Returns
+   * undefined if the TTL was shortened and the grace period has passed. Other expired records are returned, so the
+   * caller must still check for expiry.
+   */
+  aged(stored: Change): Change | undefined {
+    const { nowMs } = this.replicator;
+    // Use the clock lag that `toStored` noted in the record if possible, or else the suspensions of this node.
+    const record = withoutLag(stored, Math.max(0, this.#wallMs - nowMs), nowMs) ?? this.shortened(stored);
+    // Drop only records that the adjustment has shortened. The callers handle ordinary expiry.
+    return record.expiresAtMs >= stored.expiresAtMs || record.expiresAtMs + record.graceMs > nowMs ? record : undefined;
+  }
+
+  /** Returns the record with its TTL reduced by the time spent suspended since it was issued. */
+  shortened(record: Change): Change {
+    const offsetMs = this.replicator.nowMs - this.#monotonicMs;
+    const missedMs = record.expiresAtMs === 0 ? 0 : this.#suspensions.missedMs(record, offsetMs);
+    return missedMs === 0 ? record : shiftExpiry(record, -missedMs);
+  }
+
+  /** Prepares a record for a file or the second tier by noting any clock lag. Its TTL must already be up to date. */
+  toStored(record: Change): Change {
+    return this.#suspendedMs === 0 ? record : withLag(record, this.#wallMs - this.replicator.nowMs);
+  }
+
+  tick(): void {
+    this.store.tick();
+    this.replicator.tick();
+  }
+
+  /**
+   * Prepares a value for storing, but does not store it: encodes it, and copies it as the `copy` option requires.
+   * Throws a `CacheError` if it cannot be encoded or is too large.
+   */
+  hold(key: string, value: unknown): PreparedValue {
+    const bytes = this.copier.encode(value);
+    this.#checkSize(key, bytes);
+    const { value: cacheValue, cloneOnGet } = this.copier.store(value, bytes);
+    return { bytes, value: cacheValue, cloneOnGet };
+  }
+
+  /**
+   * Stores and publishes a value. Throws a `CacheError`, and changes nothing, if it cannot be encoded or is too large.
+   */
+  set(space: Space, key: string, value: unknown, options: WriteOptions): void {
+    const cacheValue = this.hold(key, value);
+    const stamp = this.replicator.stamp();
+    this.#putAndPublish(
+      space,
+      key,
+      cacheValue,
+      options,
+      { stamp, dot: stamp, origin: this.replicator.origin },
+      noFillMs,
+    );
+  }
+
+  /** Watches a key while its filler runs, so that other keys' tombstones do not cause the result to be rejected. */
+  beginFill(space: Space, key: string): RunningFill {
+    const { replicator } = this;
+    // The number of updates so far, from which `vouch` can tell how many have happened during the fill.
+    const { updates } = replicator;
+    const stamp = replicator.stamp();
+    const end = this.store.deletions.hashedTombstones.fills.begin(keyHash(space.name, key), stamp);
+    const vouch = (): void => {
+      if (space.mode === 'replicate') replicator.vouch(updates);
+    };
+    return { stamp, vouch, end };
+  }
+
+  /**
+   * Stores the result of a filler that started at the stamp `startStamp`. Returns false if the key has since been
+   * written, deleted or invalidated, in which case that change wins on every node.
+   */
+  fill(space: Space, key: string, value: unknown, options: WriteOptions, startStamp: number, fillMs: number): boolean {
+    return this.fillHeld(space, key, this.hold(key, value), options, startStamp, fillMs);
+  }
+
+  /** Like `fill`, for a value that `hold` has already prepared. */
+  fillHeld(
+    space: Space,
+    key: string,
+    cacheValue: PreparedValue,
+    options: WriteOptions,
+    startStamp: number,
+    fillMs: number,
+  ): boolean {
+    const version = { stamp: startStamp, origin: this.replicator.origin, dot: this.replicator.stamp() };
+    // The namespace was closed while the filler was running.
+    if (space.isFreed) return false;
+    const { tags = noTags } = options;
+    const verdict = this.store.classify(space, key, version, tags);
+    // The store cannot tell whether the key was deleted in the meantime, so the result is dropped.
+    if (verdict === 'unknown') this.store.uncertain++;
+    if (verdict !== 'newer') return false;
+    if (this.store.counters.hides(space, key, startStamp, () => cacheValue.value)) return false;
+    this.#putAndPublish(space, key, cacheValue, options, version, fillMs);
+    return true;
+  }
+
+  /**
+   * Issues a record created by another node as this node's own. The record keeps its stamp, so a later `set` or
+   * `delete` wins.
+   */
+  issue(record: Change): void {
+    const { kind, key, value, expiresAtMs, graceMs, tags, stamp } = record;
+    const space = this.store.space(record.space);
+    const stored = kind === ChangeKind.set && this.store.fits(key, value) ? this.#decode(value) : undefined;
+    if (stored !== undefined) {
+      const ttlMs = expiresAtMs === 0 ? Infinity : expiresAtMs - this.replicator.nowMs;
+      this.fillHeld(space, key, { ...stored, bytes: value }, { ttlMs, graceMs, tags }, stamp, noFillMs);
+      return;
+    }
+    // The record is a deletion, or a value that this node cannot hold.
+    const change = { ...record, dot: this.replicator.stamp(), origin: this.replicator.origin };
+    if (this.#mergeAndPublish(change)) this.#onWrite?.(change);
+    // A later fill has beaten the deletion here. In this mode, it does not replace the older values of other nodes.
+    else if (this.#isShared && space.mode === 'invalidate' && kind === ChangeKind.delete)
+      this.replicator.publish(change);
+  }
+
+  /** Merges a record issued by this node, and publishes it. Returns false if it contains nothing new. */
+  #mergeAndPublish(change: Change, source?: Source): boolean {
+    if (!merge(this.store, change, source)) return false;
+    if (this.#isShared) this.replicator.publish(change);
+    return true;
+  }
+
+  /** Decodes a value, or returns undefined if the application's codec cannot. */
+  #decode(value: Uint8Array): Stored | undefined {
+    try {
+      return this.copier.decode(value);
+    } catch (error) {
+      if (error instanceof UnreadableValue) return undefined;
+      throw error;
+    }
+  }
+
+  /**
+   * Adds to a counter and returns its total. The counter starts from the key's current number, or from 0, and `ttlMs`
+   * applies only to a new counter. Returns undefined and changes nothing if the key holds a non-numeric value or the
+   * total would leave the safe integer range.
+   */
+  increment(space: Space, key: string, by: number, ttlMs: number): number | undefined {
+    const state = this.store.counters.read(space, key);
+    if (state === undefined) return undefined;
+    const { replicator } = this;
+    const stamp = replicator.stamp();
+    const isNew = state.counter.parts.size === 0;
+    const newExpiresAtMs = ttlMs === Infinity ? 0 : Math.max(1, Math.ceil(replicator.nowMs + ttlMs));
+    const partExpiresAtMs = isNew ? newExpiresAtMs : expiryRange(state.counter).lastMs;
+    const rank = rankOf(replicator.origin);
+    // If there are too many parts, replace them all with a single part that holds their sum.
+    const shouldCompact = state.counter.parts.size >= maxParts;
+    const counter = shouldCompact ? { floor: { stamp, rank }, parts: new Map() } : state.counter;
+    const compactedTotal = shouldCompact ? totalOf(state.counter) : 0;
+    // Each node adds to its own part of a counter, identified by the stamp at which it began and the node's rank.
+    const hasOwnPart = !shouldCompact && state.counter.parts.has(partId(state.begun, rank));
+    const partStartStamp = hasOwnPart ? state.begun : stamp;
+    const updatedCounter = addToPart(
+      counter,
+      partId(partStartStamp, rank),
+      by + compactedTotal,
+      stamp,
+      partExpiresAtMs,
+    );
+    const total = totalOf(updatedCounter);
+    if (!(Math.abs(total) <= Number.MAX_SAFE_INTEGER)) return undefined;
+    const version = {
+      stamp,
+      dot: stamp,
+      origin: replicator.origin,
+      tags: encodeCounterTags(updatedCounter, state.tags),
+    };
+    const record = { kind: ChangeKind.set, space: space.name, key: detachedCopy(key), ...version };
+    const change = {
+      ...record,
+      expiresAtMs: expiryRange(updatedCounter).lastMs,
+      graceMs: 0,
+      value: this.copier.encode(total),
+    };
+    this.store.counters.write(space, change, updatedCounter, partStartStamp);
+    this.#onWrite?.(change);
+    if (this.#isShared) replicator.publish(change);
+    return total;
+  }
+
+  /** Deletes a key on all nodes. Returns whether this node held a fresh value. */
+  delete(space: Space, key: string): boolean {
+    const wasHeld = this.store.entries.findFresh(space, key) >= 0;
+    this.#issueDeletion(ChangeKind.delete, space, key);
+    return wasHeld;
+  }
+
+  /** Restores a record from the second tier and returns its value, or undefined if a newer version is known. */
+  recover(record: Change): Stored | undefined {
+    const { entries, counters } = this.store;
+    this.replicator.observe(record.dot);
+    const slot = entries.findFresh(this.store.space(record.space), record.key);
+    const counter = isCounter(record.tags) || (slot >= 0 && counters.has(slot)) ? this.#counterOf(record) : undefined;
+    if (counter !== undefined)
+      return this.#recoverCounter({ ...record, tags: encodeCounterTags(counter, record.tags) });
+    const stored = this.store.recover(record);
+    // Tell the replicator that this node has the record without having received it as an update.
+    if (stored !== undefined && this.#isShared) this.replicator.recovered(record);
+    return stored;
+  }
+
+  /** Interprets a record as a counter. A plain number also qualifies. Returns undefined for other values. */
+  #counterOf(record: Change): Counter | undefined {
+    if (isCounter(record.tags)) return decodeCounterTags(record.tags);
+    const value = record.value.length > 0 ? this.#decode(record.value)?.value : undefined;
+    return typeof value === 'number' ? toCounter({ ...record, value }) : undefined;
+  }
+
+  /** Merges the parts of two counter records for the same key. */
+  joinCounters(change: Change, other: Change): Change {
+    const otherCounter = this.#counterOf(other);
+    if (otherCounter === undefined) return change;
+    const newer = compareVersions(change, other) < 0 ? other : change;
+    const counter = withoutExpiredParts(
+      mergeCounters(decodeCounterTags(change.tags), otherCounter),
+      this.replicator.nowMs,
+    );
+    const tags = encodeCounterTags(counter, [...new Set([...change.tags, ...other.tags])]);
+    return { ...newer, tags, value: this.copier.encode(totalOf(counter)), expiresAtMs: expiryRange(counter).lastMs };
+  }
+
+  /** Merges a counter's parts from the second tier, and replicates them. */
+  #recoverCounter(record: Change): Stored | undefined {
+    const { entries } = this.store;
+    this.#mergeAndPublish({ ...record, dot: this.replicator.stamp(), origin: this.replicator.origin });
+    const slot = entries.findFresh(this.store.space(record.space), record.key);
+    if (slot < 0) return undefined;
+    // Mark the counter as having all its parts, unless peers may still be writing theirs to the second tier.
+    entries.complete(slot, this.replicator.hasPeers ? tierWriteDelayMs : 0);
+    return entries.storedAt(slot);
+  }
+
+  /**
+   * Restores a record from a saved file, and sends it to the other nodes. It keeps its stamp, so that later writes and
+   * deletions win. Returns whether this node now holds its value.
+   */
+  restore(savedRecord: Change): boolean {
+    this.replicator.observe(savedRecord.dot);
+    const record = this.aged(savedRecord);
+    if (!record) return false;
+    const space = this.store.space(record.space);
+    if (space.mode !== 'replicate') return false;
+    // A peer may hold a renewal of a value that has expired in the file. With a lower stamp, the record removes only
+    // older writes.
+    const hasExpired = !isCounter(record.tags) && this.store.deadlineOf(record) + record.graceMs <= this.#monotonicMs;
+    const stamp = hasExpired ? Math.max(0, record.stamp - 1) : record.stamp;
+    const change = { ...record, stamp, dot: this.replicator.stamp(), origin: this.replicator.origin };
+    if (!this.#mergeAndPublish(change, 'file')) return false;
+    return record.kind === ChangeKind.set && this.store.entries.findFresh(space, record.key) >= 0;
+  }
+
+  clear(space: Space): void {
+    this.#issueDeletion(ChangeKind.clear, space, '');
+  }
+
+  invalidate(space: Space, tag: string): void {
+    this.#issueDeletion(ChangeKind.invalidate, space, tag);
+  }
+
+  /** Deletes all keys with a prefix on all nodes. Returns how many fresh values this node held. */
+  deletePrefix(space: Space, prefix: string): number {
+    const { entries } = this.store;
+    let count = 0;
+    for (const slot of entries.withPrefix(space, prefix))
+      if (entries.holdsValue(space, entries.slots.keyAt(slot)!)) count++;
+    this.#issueDeletion(ChangeKind.invalidate, space, prefixTag(prefix));
+    return count;
+  }
+
+  /**
+   * Sets a new time to live for a fresh value on all nodes. The new record is a renewal of the same write: it keeps the
+   * stamp and the origin, so that every later write and deletion wins, and has a later dot, so that it wins over the
+   * current record. Returns whether there was a fresh value.
+   */
+  touch(space: Space, key: string, ttlMs: number): boolean {
+    const { entries } = this.store;
+    if (!entries.holdsValue(space, key)) return false;
+    const slot = entries.find(space, key);
+    const { graceMs, tags, fillMs } = entries.extraAt(slot);
+    const stored = entries.storedAt(slot);
+    const cacheValue = { ...stored, bytes: this.copier.encode(stored.value) };
+    const version = { stamp: entries.stampAt(slot), origin: entries.originAt(slot), dot: this.replicator.stamp() };
+    this.#putAndPublish(space, key, cacheValue, { ttlMs, graceMs, tags }, version, fillMs);
+    return true;
+  }
+
+  #putAndPublish(
+    space: Space,
+    key: string,
+    { bytes, value, cloneOnGet }: PreparedValue,
+    options: WriteOptions,
+    { stamp, dot, origin }: Version,
+    fillMs: number,
+  ): void {
+    const { ttlMs, graceMs = 0, tags = noTags } = options;
+    key = detachedCopy(key);
+    const deadlineMs = this.#monotonicMs + ttlMs;
+    const size = sizeOf(key, this.copier.measure(bytes), tags);
+    const entry = { stamp, dot, origin, deadlineMs, graceMs, tags, fillMs, bytes: size, value, cloneOnGet };
+    // Other nodes and the second tier may have room for a value that this node does not keep.
+    if (this.store.admit(space, key, entry, size)) this.store.put(space, key, entry);
+    if (!this.#isShared && this.#onWrite === undefined) return;
+    const expiresAtMs = ttlMs === Infinity ? 0 : Math.max(1, this.replicator.nowMs + ttlMs);
+    const change: Change = {
+      kind: ChangeKind.set,
+      space: space.name,
+      key,
+      stamp,
+      dot,
+      origin,
+      expiresAtMs,
+      graceMs,
+      tags,
+      value: bytes,
+    };
+    this.#onWrite?.(change);
+    if (!this.#isShared) return;
+    if (space.mode === 'replicate') this.replicator.publish(change);
+    // In `invalidate` mode, only a direct write, whose `dot` equals its stamp, makes the other nodes drop their values.
+    // A fill or renewal does not.
+    else if (dot === stamp) this.replicator.publish(deletionRecord(ChangeKind.delete, space, key, change));
+  }
+
+  /** Applies and publishes a deletion. `name` is the key or tag, and is empty for a `clear`. */
+  #issueDeletion(kind: ChangeKind, space: Space, name: string): void {
+    const stamp = this.replicator.stamp();
+    const change = deletionRecord(kind, space, detachedCopy(name), {
+      stamp,
+      dot: stamp,
+      origin: this.replicator.origin,
+    });
+    merge(this.store, change);
+    if (kind === ChangeKind.delete) this.#onWrite?.(change);
+    if (this.#isShared) this.replicator.publish(change);
+  }
+
+  #checkSize(key: string, bytes: Uint8Array): void {
+    if (!this.store.fits(key, bytes))
+      throw new CacheError(
+        'too-large',
+        `the value of '${redactKey(key)}' is ${bytes.length} bytes; the limit is ${this.store.maxEntryBytes}`,
+      );
+  }
+}

@@ -1,0 +1,144 @@
+// The second tier on a real Redis: one server, and three in cluster mode, killed and restarted while nodes write.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import KeyvRedis from '@keyv/redis';
+import { Keyv } from 'keyv';
+import { freePort, until } from '#testing';
+import { MemoryHub } from '../bus/memory-bus.ts';
+import { createCache } from '../cache.ts';
+import { RedisServer, skipRedis } from '../test/redis.ts';
+import type { KeyvStore } from './store.ts';
+
+const fails = (): never => assert.fail('a filler ran');
+const keys = Array.from({ length: 300 }, (_, i) => `k${i}`);
+
+/** The nodes that have reported that the store is down, and not yet that it is available again. */
+type Down = ReadonlySet<string>;
+
+/** Two nodes write while `disturb` runs. After that, the store has the last value of each key, or none. */
+async function underLoad(makeStore: () => KeyvStore, disturb: (down: Down) => Promise<void>): Promise<void> {
+  const hub = new MemoryHub();
+  const down = new Set<string>();
+  const make = (id: string, maxKeys: number, storeTimeout: number) => {
+    const log = (_: object, message: string): void => {
+      if (message.includes('is down')) down.add(id);
+      if (message.includes('recovered')) down.delete(id);
+    };
+    const logger = { debug: log, info: log, warn: log, error: log };
+    return createCache<number>({ bus: hub.bus(id), peerId: id, maxKeys, store: makeStore(), storeTimeout, logger });
+  };
+  const [a, b] = await Promise.all([make('a', 50, 300), make('b', 50, 300)]);
+  const written = new Map<string, number>();
+  let isDisturbed = true;
+  const write = async (cache: typeof a, own: readonly string[]): Promise<void> => {
+    for (let n = 1; isDisturbed; n++) {
+      for (let i = 0; i < 20; i++) {
+        const key = own[(n * 20 + i) % own.length]!;
+        if (n % 7 === 0) {
+          cache.delete(key);
+          written.delete(key);
+        } else {
+          cache.set(key, n);
+          written.set(key, n);
+        }
+        // This call does not wait for the store.
+        await cache.getOrSet(key, () => n);
+        if (!written.has(key)) written.set(key, n);
+      }
+      // A program without idle time would prevent the client of Redis from working.
+      await new Promise((resolve) => setTimeout(resolve, 5));
+    }
+  };
+  const writing = [write(a, keys.slice(0, 150)), write(b, keys.slice(150))];
+  try {
+    try {
+      await disturb(down);
+    } finally {
+      isDisturbed = false;
+      await Promise.all(writing);
+    }
+    await until('all is written', () => a.stats().storePending + b.stats().storePending === 0, 60_000);
+  } finally {
+    // Also after a failure, because an open cache keeps the process alive.
+    await Promise.all([a.close(), b.close()]);
+  }
+  const later = await make('later', 1_000, 10_000);
+  for (const [key, n] of written) assert.equal(await later.getOrSet(key, fails), n, key);
+  await later.close();
+}
+
+test('after a Redis server was killed and restarted under load, it has all writes', {
+  skip: skipRedis,
+  timeout: 120_000,
+}, async () => {
+  const redis = await RedisServer.create();
+  const clients: KeyvRedis<unknown>[] = [];
+  const makeStore = (): KeyvRedis<unknown> => {
+    const url = `redis://127.0.0.1:${redis.port}`;
+    // The options that docs/bcache/second-tier.md recommends.
+    const store = new KeyvRedis({ url, pingInterval: 1_000, socket: { socketTimeout: 5_000 } });
+    clients.push(store);
+    return store;
+  };
+  try {
+    await underLoad(makeStore, async (down) => {
+      for (let round = 0; round < 2; round++) {
+        // Each node has at most 150 of these keys.
+        await until('both nodes have written', async () => Number(await redis.ask('DBSIZE')) > 160);
+        await redis.kill();
+        await until('both nodes say that it is down', () => down.size === 2, 60_000);
+        await redis.start();
+        await until('both say that it is back', () => down.size === 0, 60_000);
+      }
+    });
+    // A Keyv instance works like its store.
+    const cache = await createCache<string>({ store: new Keyv({ store: makeStore(), namespace: 'other' }) });
+    cache.set('k', 'value', '1h');
+    await cache.flush();
+    assert.ok(Number(await redis.ask('PTTL', 'other::bcache::k')) > 0, await redis.ask('KEYS', 'other*'));
+    await cache.close();
+  } finally {
+    for (const client of clients) await client.disconnect(true).catch(() => {});
+    await redis.remove();
+  }
+});
+
+test('after one of three servers in cluster mode was killed and restarted under load, they have all writes', {
+  skip: skipRedis,
+  timeout: 180_000,
+}, async () => {
+  const servers: RedisServer[] = [];
+  const clients: KeyvRedis<unknown>[] = [];
+  try {
+    for (let i = 0; i < 3; i++) {
+      const mode = ['--cluster-enabled', 'yes', '--cluster-node-timeout', '1000'];
+      servers.push(await RedisServer.create(...mode, '--cluster-port', `${await freePort()}`));
+    }
+    const nodes = servers.map(({ port }) => `127.0.0.1:${port}`);
+    await servers[0]!.ask('--cluster', 'create', ...nodes, '--cluster-yes');
+    for (const server of servers)
+      await until('it is one cluster', async () => (await server.ask('CLUSTER', 'INFO')).includes('cluster_state:ok'));
+    const makeStore = (): KeyvRedis<unknown> => {
+      const store = new KeyvRedis({ rootNodes: nodes.map((node) => ({ url: `redis://${node}` })) });
+      clients.push(store);
+      return store;
+    };
+    await underLoad(makeStore, async () => {
+      const [other, server] = servers;
+      const isWhole = async (): Promise<boolean> =>
+        (await other!.ask('CLUSTER', 'INFO')).includes('cluster_state:ok') &&
+        (await server!.ask('CLUSTER', 'INFO')).includes('cluster_state:ok');
+      await until('something is written', async () => Number(await server!.ask('DBSIZE')) > 20);
+      await server!.kill();
+      await until('the others miss it', async () =>
+        (await other!.ask('CLUSTER', 'INFO')).includes('cluster_state:fail'),
+      );
+      await server!.start();
+      await until('the cluster is whole', isWhole);
+    });
+  } finally {
+    for (const client of clients) await client.disconnect(true).catch(() => {});
+    for (const server of servers) await server.remove();
+  }
+});

@@ -1,0 +1,371 @@
+import { BytesError } from '#base';
+import { readLatin1 } from './short-text.ts';
+import { formatVersion, maxDepth, Tag, viewKinds } from './tag.ts';
+
+/** A decoded value, and whether a part of it could not be frozen. */
+export interface Decoded {
+  readonly value: unknown;
+  readonly hasMutable: boolean;
+  /** Whether the value contains the same object more than once. */
+  readonly hasReferences: boolean;
+}
+
+/** Which objects and arrays are frozen: all, none, or those that contain nothing mutable. */
+type Freeze = boolean | 'immutable';
+
+/**
+ * Decodes the output of `encodeValue`, or throws a `BytesError` if it is invalid. The result shares no memory with
+ * `bytes`. If `freeze` is true, objects and arrays are frozen. If it is `'immutable'`, they are frozen only if they
+ * contain nothing mutable. Maps, sets, dates, regular expressions and binary data cannot be frozen, and `hasMutable`
+ * reports whether the value contains any.
+ */
+export function decodeValue(bytes: Uint8Array, freeze: Freeze = false): Decoded {
+  const buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  if (buffer[0] !== formatVersion)
+    throw new BytesError(`value has format ${buffer[0] ?? 'none'}, but this version supports format ${formatVersion}`);
+  const decoder = new Decoder(buffer, freeze);
+  const value = decoder.read(0);
+  decoder.end();
+  return { value, hasMutable: decoder.hasMutable, hasReferences: decoder.hasReferences };
+}
+
+/** Reads one encoded value. It does not extend `ByteReader`, because that would make each `set` 10% slower. */
+class Decoder {
+  readonly #buffer: Buffer;
+  readonly #freeze: Freeze;
+  /** Starts after the version byte. */
+  #offset = 1;
+  /**
+   * Total number of array elements so far. Each needs at least one input byte, which bounds what nested arrays can
+   * allocate.
+   */
+  #elementCount = 0;
+  #objects: object[] | undefined;
+  /** Whether the last length read was padded, which marks a Buffer (see `ValueWriter.bytes`). */
+  #wasLastLengthPadded = false;
+  /** Number of mutable objects so far, and of references to objects that may contain one. */
+  #mutableParts = 0;
+  hasMutable = false;
+  hasReferences = false;
+
+  constructor(buffer: Buffer, freeze: Freeze) {
+    this.#buffer = buffer;
+    this.#freeze = freeze;
+  }
+
+  /** Rejects trailing bytes, and freezes the objects whose freezing was deferred because of circular references. */
+  end(): void {
+    if (this.#offset !== this.#buffer.length)
+      throw new BytesError(`value has ${this.#buffer.length - this.#offset} trailing bytes at offset ${this.#offset}`);
+    // Only now is it certain that the cycles contain nothing mutable.
+    if (this.#freeze && this.#mutableParts > 0 && !this.hasMutable)
+      for (const object of this.#objects!) Object.freeze(object);
+  }
+
+  read(depth: number): unknown {
+    // The encoder limits only the depth of objects, so leave a margin for the primitives inside them.
+    if (depth > maxDepth + 2) throw new BytesError(`value is nested more than ${maxDepth} levels deep`);
+    const tag = this.#u8();
+    switch (tag) {
+      case Tag.undefined:
+        return undefined;
+      case Tag.null:
+        return null;
+      case Tag.true:
+        return true;
+      case Tag.false:
+        return false;
+      case Tag.positive:
+        return this.#varint();
+      case Tag.negative:
+        return -1 - this.#varint();
+      case Tag.float:
+        return this.#f64();
+      case Tag.bigPositive:
+      case Tag.bigNegative:
+        return this.#bigint(tag === Tag.bigNegative);
+      case Tag.latin1:
+      case Tag.utf8:
+      case Tag.utf16:
+        return this.#text(tag);
+      case Tag.reference:
+        return this.#readReference();
+      default:
+        return this.#readObject(tag, depth);
+    }
+  }
+
+  #readObject(tag: number, depth: number): object {
+    switch (tag) {
+      case Tag.object:
+        return this.#readPlainObject(depth);
+      case Tag.array:
+        return this.#readArray(depth);
+      case Tag.map: {
+        const map = this.#register(new Map<unknown, unknown>());
+        for (let i = this.#readCount(2); i > 0; i--) {
+          const key = this.read(depth + 1);
+          map.set(key, this.read(depth + 1));
+        }
+        return this.#markMutable(map);
+      }
+      case Tag.set: {
+        const set = this.#register(new Set<unknown>());
+        for (let i = this.#readCount(1); i > 0; i--) set.add(this.read(depth + 1));
+        return this.#markMutable(set);
+      }
+      case Tag.date:
+        return this.#markMutable(this.#register(new Date(this.#f64())));
+      case Tag.regexp:
+        return this.#readRegExp();
+      case Tag.arrayBuffer:
+        return this.#markMutable(this.#register(this.#readArrayBuffer()));
+      case Tag.view:
+        return this.#readView();
+      case Tag.error:
+        return this.#readError(depth);
+      case Tag.boxed:
+        return this.#readBoxed(depth);
+      default:
+        throw new BytesError(`value has unknown tag ${tag} at offset ${this.#offset - 1}`);
+    }
+  }
+
+  #readPlainObject(depth: number): object {
+    const count = this.#readCount(2);
+    const mutablePartsBefore = this.#mutableParts;
+    const object = this.#register(newObject(count));
+    for (let i = 0; i < count; i++) {
+      const key = this.#text(this.#u8());
+      const value = this.read(depth + 1);
+      // Integer keys come first, so only the first key is checked. Comparing with '9' (0x39) avoids most regex tests.
+      if (i === 0 && key.charCodeAt(0) <= 0x39 && /^\d+$/.test(key)) makeSparse(object);
+      // An assignment would set the prototype, or turn a wide row into a hash table of six times the size.
+      if (key === '__proto__' || (i >= maxAssignedProperties && count <= maxFastProperties))
+        Object.defineProperty(object, key, { value, enumerable: true, configurable: true, writable: true });
+      else object[key] = value;
+    }
+    return this.#freezeIfRequired(object, mutablePartsBefore);
+  }
+
+  #readArray(depth: number): unknown[] {
+    const length = this.#readCount(1);
+    this.#elementCount += length;
+    if (this.#elementCount > this.#buffer.length)
+      throw new BytesError('array length exceeds the size of the encoded value');
+    const mutablePartsBefore = this.#mutableParts;
+    // A growing array would reserve at least 17 elements.
+    const array = this.#register(new Array<unknown>(length));
+    for (let i = 0; i < length; i++) {
+      if (this.#buffer[this.#offset] === Tag.hole) this.#offset++;
+      else array[i] = this.read(depth + 1);
+    }
+    return this.#freezeIfRequired(array, mutablePartsBefore);
+  }
+
+  /**
+   * Freezes a fully decoded object if required. `mutablePartsBefore` is the value of `#mutableParts` before it was
+   * decoded.
+   */
+  #freezeIfRequired<T extends object>(object: T, mutablePartsBefore: number): T {
+    const shouldFreeze = this.#freeze === 'immutable' ? this.#mutableParts === mutablePartsBefore : this.#freeze;
+    return shouldFreeze ? Object.freeze(object) : object;
+  }
+
+  #readView(): object {
+    const kind = viewKinds[this.#u8()];
+    if (kind === undefined) throw new BytesError(`value has an unknown typed array kind at offset ${this.#offset - 1}`);
+    const bytes = this.#readArrayBuffer();
+    if (kind === Uint8Array && this.#wasLastLengthPadded) return this.#markMutable(this.#register(Buffer.from(bytes)));
+    try {
+      return this.#markMutable(this.#register(new kind(bytes)));
+    } catch (error) {
+      throw new BytesError(`invalid length for ${kind.name}: ${bytes.byteLength} bytes`, { cause: error });
+    }
+  }
+
+  #readRegExp(): object {
+    const source = this.#text(this.#u8());
+    const flags = this.#text(this.#u8());
+    try {
+      // Using a RegExp changes its `lastIndex`.
+      return this.#markMutable(this.#register(new RegExp(source, flags)));
+    } catch (error) {
+      throw new BytesError('value contains an invalid regular expression', { cause: error });
+    }
+  }
+
+  #readError(depth: number): object {
+    const mutablePartsBefore = this.#mutableParts;
+    const name = this.#text(this.#u8());
+    const message = this.#text(this.#u8());
+    // As with structured clone, the error's name determines its class.
+    const type = errorTypes.get(name) ?? Error;
+    const error = this.#register(newError(type));
+    const stack = this.read(depth + 1);
+    defineNonEnumerable(error, 'message', message);
+    defineNonEnumerable(error, 'stack', stack);
+    if (name !== error.name) defineNonEnumerable(error, 'name', name);
+    if (this.#u8() === Tag.true) defineNonEnumerable(error, 'cause', this.read(depth + 1));
+    return this.#freezeIfRequired(error, mutablePartsBefore);
+  }
+
+  #readBoxed(depth: number): object {
+    // Reserve the object's reference index before reading the primitive that it wraps.
+    this.#objects ??= [];
+    const index = this.#objects.length;
+    this.#objects.push({});
+    const boxed = Object(this.read(depth + 1)) as object;
+    this.#objects[index] = boxed;
+    return this.#freeze ? Object.freeze(boxed) : boxed;
+  }
+
+  #readReference(): unknown {
+    const index = this.#varint();
+    const object = this.#objects?.[index];
+    if (object === undefined) throw new BytesError(`value refers to object ${index}, which does not exist`);
+    this.hasReferences = true;
+    // An object that is not frozen is either mutable or still being decoded, so it may contain mutable parts.
+    if (Object.isExtensible(object)) this.#mutableParts++;
+    return object;
+  }
+
+  /** Assigns the next reference index to an object. The order must match the encoder's. */
+  #register<T extends object>(object: T): T {
+    if (this.#objects === undefined) this.#objects = [object];
+    else this.#objects.push(object);
+    return object;
+  }
+
+  #markMutable<T extends object>(object: T): T {
+    this.hasMutable = true;
+    this.#mutableParts++;
+    return object;
+  }
+
+  #bigint(isNegative: boolean): bigint {
+    const hex = this.#raw().toString('hex');
+    const magnitude = hex === '' ? 0n : BigInt(`0x${hex}`);
+    return isNegative ? -magnitude : magnitude;
+  }
+
+  #text(tag: number): string {
+    const length = this.#readCount(1);
+    const start = this.#offset;
+    this.#offset += length;
+    if (tag === Tag.latin1) return readLatin1(this.#buffer, start, this.#offset);
+    if (tag === Tag.utf8) return this.#buffer.toString('utf8', start, this.#offset);
+    if (tag === Tag.utf16) return this.#buffer.toString('utf16le', start, this.#offset);
+    throw new BytesError(`expected a string at offset ${this.#offset} of the value, got tag ${tag}`);
+  }
+
+  /** Copies the next length-prefixed bytes into a new buffer. */
+  #readArrayBuffer(): ArrayBuffer {
+    const bytes = this.#raw();
+    return bytes.buffer.slice(bytes.byteOffset, bytes.byteOffset + bytes.length) as ArrayBuffer;
+  }
+
+  /** Reads length-prefixed bytes without copying them, and sets `#wasLastLengthPadded`. */
+  #raw(): Buffer {
+    const start = this.#offset;
+    const length = this.#varint();
+    this.#wasLastLengthPadded = this.#offset > start + 1 && this.#buffer[this.#offset - 1] === 0;
+    this.#require(length);
+    this.#offset += length;
+    return this.#buffer.subarray(this.#offset - length, this.#offset);
+  }
+
+  /**
+   * Reads a count of items that need at least `minItemBytes` bytes each. Checks it against the remaining input, so that
+   * a corrupt count cannot cause a large allocation.
+   */
+  #readCount(minItemBytes: number): number {
+    const count = this.#varint();
+    this.#require(count * minItemBytes);
+    return count;
+  }
+
+  #u8(): number {
+    this.#require(1);
+    return this.#buffer[this.#offset++]!;
+  }
+
+  #f64(): number {
+    this.#require(8);
+    this.#offset += 8;
+    return this.#buffer.readDoubleBE(this.#offset - 8);
+  }
+
+  #varint(): number {
+    let value = 0;
+    let scale = 1;
+    for (let i = 0; i < 8; i++) {
+      const byte = this.#u8();
+      value += (byte & 0x7f) * scale;
+      if (byte < 0x80) {
+        if (value > Number.MAX_SAFE_INTEGER) break;
+        // Convert to a small integer where possible, because V8 would otherwise allocate a 16-byte heap number.
+        return value < 2 ** 31 ? value | 0 : value;
+      }
+      scale *= 0x80;
+    }
+    throw new BytesError(`the varint before offset ${this.#offset} of the value exceeds the safe integer range`);
+  }
+
+  #require(bytes: number): void {
+    if (this.#buffer.length - this.#offset < bytes)
+      throw new BytesError(
+        `value is truncated at offset ${this.#buffer.length}: expected ${bytes} bytes at offset ${this.#offset}`,
+      );
+  }
+}
+
+const errorTypes = new Map(
+  [EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError].map((type) => [type.name, type]),
+);
+
+type Plain = Record<string, unknown>;
+
+/** V8 keeps the properties of a larger object in a hash table. */
+export const maxFastProperties = 128;
+/** The same limit for properties that are added by assignment. */
+const maxAssignedProperties = 15;
+
+/** Object constructors, indexed by number of properties. */
+const constructors: (new () => Plain)[] = [];
+
+/**
+ * Creates an empty object with room for `count` properties. V8 always reserves four for `{}`, but sizes a constructor's
+ * instances based on the first few. Using one constructor per property count avoids wasting memory.
+ */
+function newObject(count: number): Plain {
+  const index = Math.min(count, maxFastProperties + 1);
+  let maker = constructors[index];
+  if (maker === undefined) {
+    maker = function maker() {} as unknown as new () => Plain;
+    // Make the instances plain objects.
+    maker.prototype = Object.prototype;
+    constructors[index] = maker;
+  }
+  return new maker();
+}
+
+/** Makes V8 keep integer keys in a hash table. Otherwise the single key 1000 takes an array of 12 KB. */
+function makeSparse(object: Plain): void {
+  const hugeIndex = 2 ** 30;
+  object[hugeIndex] = 0;
+  delete object[hugeIndex];
+}
+
+/** Creates an error without a stack trace, which would keep the decoder and its bytes in memory. */
+function newError(type: new (message: string) => Error): Error {
+  const { stackTraceLimit } = Error;
+  Reflect.set(Error, 'stackTraceLimit', 0);
+  const error = new type('');
+  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
+  return error;
+}
+
+function defineNonEnumerable(error: Error, name: string, value: unknown): void {
+  Object.defineProperty(error, name, { value, writable: true, configurable: true, enumerable: false });
+}

@@ -1,0 +1,129 @@
+import { Tag } from './tag.ts';
+
+const initialBytes = 64 * 1024;
+const maxRetainedBytes = 1024 * 1024;
+/** Shorter strings are copied in a loop, which avoids a call into Node.js. */
+const shortTextLength = 32;
+/** UTF-8 needs at most three bytes for each UTF-16 code unit. */
+const maxBytesPerCodeUnit = 3;
+/** An upper bound for the tag and length that precede a string. */
+const maxTextHeaderBytes = 16;
+
+/** Writes the primitive parts of a value, as `tag.ts` describes them, into a growable buffer. */
+export class ValueWriter {
+  #buffer = Buffer.allocUnsafe(initialBytes);
+  #offset = 0;
+
+  /** Clears the buffer. */
+  reset(): void {
+    this.#offset = 0;
+    if (this.#buffer.length > maxRetainedBytes) this.#buffer = Buffer.allocUnsafe(initialBytes);
+  }
+
+  /** Returns a copy of the bytes written so far. */
+  copy(): Uint8Array {
+    const copy = Buffer.allocUnsafe(this.#offset);
+    this.#buffer.copy(copy, 0, 0, this.#offset);
+    return copy;
+  }
+
+  number(value: number): void {
+    if (!Number.isSafeInteger(value) || Object.is(value, -0)) {
+      this.tag(Tag.float);
+      this.f64(value);
+    } else {
+      this.tag(value >= 0 ? Tag.positive : Tag.negative);
+      this.varint(value >= 0 ? value : -1 - value);
+    }
+  }
+
+  bigint(value: bigint): void {
+    this.tag(value >= 0n ? Tag.bigPositive : Tag.bigNegative);
+    let hex = (value >= 0n ? value : -value).toString(16);
+    if (hex.length % 2 === 1) hex = `0${hex}`;
+    this.bytes(Buffer.from(hex, 'hex'));
+  }
+
+  /** Writes a string as Latin-1 if possible, otherwise as UTF-8, or as UTF-16 if it has a lone surrogate. */
+  text(text: string): void {
+    const length = text.length;
+    this.#reserve(length * maxBytesPerCodeUnit + maxTextHeaderBytes);
+    const buffer = this.#buffer;
+    const start = this.#offset;
+    buffer[start] = Tag.latin1;
+    if (length < shortTextLength) {
+      buffer[start + 1] = length;
+      let allBits = 0;
+      for (let i = 0; i < length; i++) {
+        const code = text.charCodeAt(i);
+        allBits |= code;
+        buffer[start + 2 + i] = code;
+      }
+      this.#offset = start + 2 + length;
+      if (allBits <= 0xff) return;
+    } else if (isLatin1(text)) {
+      this.#offset++;
+      this.varint(length);
+      this.#offset += buffer.write(text, this.#offset, 'latin1');
+      return;
+    }
+    // The text is not Latin-1, so discard what was written and start again.
+    this.#offset = start;
+    const isWellFormed = text.isWellFormed();
+    const bytes = isWellFormed ? Buffer.byteLength(text) : length * 2;
+    this.tag(isWellFormed ? Tag.utf8 : Tag.utf16);
+    this.varint(bytes);
+    this.#offset += this.#buffer.write(text, this.#offset, isWellFormed ? 'utf8' : 'utf16le');
+  }
+
+  /**
+   * Writes length-prefixed bytes. A Buffer is marked by padding the length varint with a zero byte, which does not
+   * change its value. Older versions ignore the mark and read the same bytes as a plain Uint8Array.
+   */
+  bytes(bytes: Uint8Array, isBuffer = false): void {
+    this.varint(bytes.length);
+    if (isBuffer) {
+      this.#buffer[this.#offset - 1]! |= 0x80;
+      this.tag(0);
+    }
+    this.#reserve(bytes.length);
+    this.#buffer.set(bytes, this.#offset);
+    this.#offset += bytes.length;
+  }
+
+  /** Writes one byte, which is usually a `Tag`. */
+  tag(tag: number): void {
+    this.#reserve(1);
+    this.#buffer[this.#offset++] = tag;
+  }
+
+  f64(value: number): void {
+    this.#reserve(8);
+    this.#offset = this.#buffer.writeDoubleBE(value, this.#offset);
+  }
+
+  /** Writes a non-negative safe integer in LEB128: seven bits per byte, lowest first, in at most eight bytes. */
+  varint(value: number): void {
+    this.#reserve(8);
+    while (value >= 0x80) {
+      this.#buffer[this.#offset++] = (value % 0x80) | 0x80;
+      value = Math.floor(value / 0x80);
+    }
+    this.#buffer[this.#offset++] = value;
+  }
+
+  #reserve(bytes: number): void {
+    const requiredBytes = this.#offset + bytes;
+    if (requiredBytes <= this.#buffer.length) return;
+    const newBuffer = Buffer.allocUnsafe(Math.max(requiredBytes, this.#buffer.length * 2));
+    newBuffer.set(this.#buffer.subarray(0, this.#offset));
+    this.#buffer = newBuffer;
+  }
+}
+
+// biome-ignore lint/suspicious/noControlCharactersInRegex: the range of Latin-1 starts with them
+const latin1 = /^[\u0000-\u00ff]*$/;
+
+export function isLatin1(text: string): boolean {
+  return latin1.test(text);
+}

@@ -1,0 +1,87 @@
+/** Converts between the messages of the `Near` and `GetNear` methods and plain objects. */
+
+import { create } from '@bufbuild/protobuf';
+import type { Found } from '../command-handler.ts';
+import {
+  type GetNearRequest,
+  GetNearRequestSchema,
+  type GetNearResponse,
+  GetNearResponseSchema,
+  type NearRequest,
+  NearRequestSchema,
+  type NearResponse,
+  NearResponseSchema,
+} from '../gen/dcache/v1/cache_pb.ts';
+import { toNumber, v1GetResponse } from './cache.ts';
+import { type EntryView, fromV1GetResponse } from './requests.ts';
+
+/** A message to the leader from a near cache, which is a client's local copy of the entries it has read. */
+export interface NearWord {
+  /** The lease request's sequence number, which the response echoes. 0 if no lease is requested. */
+  readonly ask: number;
+  /** The sequence number of the last invalidation that the cache has processed. */
+  readonly forgotten: number;
+}
+
+/** A message from the leader to a near cache. */
+export interface NearNews {
+  /** The cache's ID, to be passed to `GetNear`. Set in the first message, and 0 afterwards. */
+  readonly cache?: number;
+  /** The sequence number of the lease request that this message responds to. */
+  readonly ask?: number;
+  /** The lease duration in milliseconds, measured from when the request was sent. */
+  readonly leaseMs?: number;
+  /** This message's sequence number, if it invalidates keys. */
+  readonly number?: number;
+  /** The invalidated keys, which the cache must drop. */
+  readonly keys?: readonly Uint8Array[];
+  /** Whether the cache must drop all keys. */
+  readonly isAll?: boolean;
+}
+
+export function v1NearRequest({ ask, forgotten }: NearWord): NearRequest {
+  return create(NearRequestSchema, { ask: BigInt(ask), forgotten: BigInt(forgotten) });
+}
+
+/** Decodes a near cache's message. Throws a `DcacheError` if a number is out of range. */
+export function fromV1NearRequest({ ask, forgotten }: NearRequest): NearWord {
+  return { ask: toNumber(ask, 'ask'), forgotten: toNumber(forgotten, 'forgotten') };
+}
+
+export function v1NearResponse(message: NearNews): NearResponse {
+  const { cache = 0, ask = 0, leaseMs = 0, number = 0, keys = [], isAll = false } = message;
+  return create(NearResponseSchema, {
+    cache: BigInt(cache),
+    ask: BigInt(ask),
+    leaseMs: Math.floor(leaseMs),
+    number: BigInt(number),
+    keys: [...keys],
+    all: isAll,
+  });
+}
+
+export function fromV1NearResponse(response: NearResponse): Required<NearNews> {
+  const { cache, ask, leaseMs, number, keys, all } = response;
+  return { cache: Number(cache), ask: Number(ask), leaseMs, number: Number(number), keys, isAll: all };
+}
+
+export function v1GetNearRequest(key: Uint8Array, cache: number): GetNearRequest {
+  return create(GetNearRequestSchema, { key, cache: BigInt(cache) });
+}
+
+/**
+ * Builds the response to a `GetNear`. `keep` lets the client cache the entry. The remaining TTL is relative to the log
+ * time `nowMs`.
+ */
+export function v1GetNearResponse(found: Found | undefined, nowMs: number, keep: boolean): GetNearResponse {
+  const { entry } = v1GetResponse(found, nowMs);
+  return create(GetNearResponseSchema, entry ? { entry, keep } : {});
+}
+
+/** The entry, and whether it may be cached. */
+export function fromV1GetNearResponse(response: GetNearResponse): {
+  readonly entry: EntryView | undefined;
+  readonly keep: boolean;
+} {
+  return { entry: fromV1GetResponse(response), keep: response.keep };
+}

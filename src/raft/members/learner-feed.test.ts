@@ -1,0 +1,36 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { HandClock, turn } from '#testing';
+import { type Message, MessageType, makeMessage } from '../core/message.ts';
+import { type FeedMessage, LearnerFeed } from './learner-feed.ts';
+
+test('a learner waits for the next entry, or for two seconds, and only its last request counts', async () => {
+  const clock = new HandClock();
+  const append: Message = makeMessage(MessageType.append, 4, { from: 1, term: 1 });
+  let entries: FeedMessage = 'none';
+  const learnerFeed = new LearnerFeed({ clock, maxMessageBytes: 100 }, () => ({ entriesAfter: () => entries }));
+  const position = { term: 1, index: 1, logTerm: 1 };
+  const answers: FeedMessage[] = [];
+  const ask = (): void => void learnerFeed.waitForEntries(4, position).then((supply) => answers.push(supply));
+  ask();
+  ask();
+  await turn();
+  assert.deepEqual(answers, ['none']);
+  learnerFeed.onApplied();
+  entries = append;
+  learnerFeed.onApplied();
+  await turn();
+  assert.deepEqual(answers.slice(1), [append]);
+  entries = 'none';
+  ask();
+  clock.pass(1_999);
+  learnerFeed.tick();
+  await turn();
+  assert.equal(answers.length, 2);
+  clock.pass(1);
+  learnerFeed.tick();
+  ask();
+  learnerFeed.stop();
+  await turn();
+  assert.deepEqual(answers.slice(2), ['none', undefined]);
+});

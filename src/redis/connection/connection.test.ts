@@ -1,0 +1,124 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { utf8 } from '#base';
+import { DcacheError, manyItems } from '#protocol/commands';
+import { turn } from '#testing';
+import { HandNode } from '../test/hand-node.ts';
+
+test('a session command waits for the steps before it, and the replies keep their order', async () => {
+  const node = new HandNode();
+  const { send, replies } = node.connect();
+  await send('SET a 1', 'SELECT 1', 'GET a', 'SELECT 0', 'GET a');
+  assert.equal(replies(), '');
+  await node.commit();
+  assert.equal(replies(), '+OK +OK $-1 +OK 1');
+});
+
+test('an error of admission waits for the reply before it', async () => {
+  const node = new HandNode();
+  const { send, replies } = node.connect();
+  await send('INCR a', 'NOSUCH', 'INCR a');
+  assert.equal(replies(), '');
+  await node.commit();
+  assert.equal(replies(), ':1 -ERR :2');
+});
+
+test('a client that has ended its side gets all replies, and then the end', async () => {
+  const node = new HandNode();
+  const { socket, send, replies } = node.connect();
+  await send('INCR a', 'PING', 'INCR a');
+  socket.push(null);
+  await node.commit();
+  assert.equal(socket.writableEnded, false);
+  await node.commit();
+  assert.deepEqual([replies(), socket.writableEnded], [':1 +PONG :2', true]);
+});
+
+test('after QUIT, no command is admitted', async () => {
+  const node = new HandNode();
+  const { socket, send, replies } = node.connect();
+  await send('QUIT', 'INCR a');
+  assert.deepEqual([replies(), node.entries, socket.writableEnded], ['+OK', 0, true]);
+});
+
+test('the writes of a client that is gone are applied, but no item is taken for it', async () => {
+  const node = new HandNode();
+  const { socket, send } = node.connect();
+  await send('RPUSH q a', 'PING', 'RPUSH q b', 'BLPOP q 0', 'RPUSH q c');
+  socket.destroy();
+  await turn();
+  await node.commitAll();
+  assert.equal(node.find(utf8('q'))!.collection!.size, 2);
+});
+
+test('the writes that a client has sent before it could know of a failure are refused', async () => {
+  const node = new HandNode();
+  const { send, replies } = node.connect();
+  await send('INCR a', 'PING');
+  await send('INCR b', 'GET b');
+  await node.fail(new DcacheError('unknown-outcome', 'lost'));
+  await turn(5);
+  assert.equal(replies(), '-UNKNOWN +PONG -CLUSTERDOWN $-1');
+  await send('INCR b');
+  await node.commit();
+  assert.match(replies(), /:1$/);
+});
+
+test('a node announces a write with very many arguments before it builds the entry', async () => {
+  const node = new HandNode();
+  const { socket, send, replies } = node.connect();
+  await send('SADD few a b');
+  assert.equal(node.announcements, 0);
+  socket.push(`*${manyItems + 2}\r\n$4\r\nSADD\r\n${'$1\r\na\r\n'.repeat(manyItems + 1)}`);
+  await turn(5);
+  await node.commitAll();
+  assert.deepEqual([node.announcements, replies()], [1, ':2 :1']);
+});
+
+test('the replies to a pipeline of subscriptions wait for one confirmation of the other nodes', async () => {
+  const node = new HandNode();
+  const confirmations: (() => void)[] = [];
+  const confirm = (): Promise<void> => new Promise((resolve) => confirmations.push(resolve));
+  Object.assign(node.server.relay, { confirm, links: { others: () => [2] } });
+  Object.assign(node.server, { remoteSubscribers: { feed: { sendInSteps: () => [] } } });
+  const { send, replies } = node.connect();
+  await send('SUBSCRIBE first', 'SUBSCRIBE second');
+  await send('UNSUBSCRIBE first');
+  assert.deepEqual([replies(), confirmations.length], ['', 1]);
+  confirmations[0]!();
+  await turn();
+  assert.match(replies(), /subscribe first :1 .*subscribe second :2$/);
+  confirmations[1]!();
+  await turn();
+  assert.match(replies(), /unsubscribe first :1$/);
+});
+
+test('a write behind a GET that waits for its barrier counts as new input', async () => {
+  const node = new HandNode();
+  node.server.cache.views = async () => node.find as never;
+  const { connection, send, socket } = node.connect();
+  await send('SET a 1');
+  await node.commit();
+  node.clock.pass(60_000);
+  socket.push('*2\r\n$3\r\nGET\r\n$1\r\nb\r\nSET a 2\r\n');
+  await turn(10);
+  assert.deepEqual(node.droppable, [true, true]);
+  // An earlier time would make the write look delayed by an outage that ended long ago.
+  assert.equal(connection.client.caller!.sentAtMs, node.clock.monotonicMs());
+});
+
+test('each group of a pipeline begins a new wait, until the client has left', async () => {
+  const node = new HandNode();
+  const { connection, send, socket } = node.connect();
+  const caller = connection.client.caller!;
+  await send('SET a 1', 'PING', 'SET b 1', 'PING', 'SET c 1');
+  node.clock.pass(100);
+  await node.commit();
+  const secondGroupAtMs = node.clock.monotonicMs();
+  assert.equal(caller.sentAtMs, secondGroupAtMs);
+  socket.push(null);
+  await turn(5);
+  node.clock.pass(100);
+  await node.commit();
+  assert.deepEqual([caller.sentAtMs, caller.leftAtMs], [secondGroupAtMs, secondGroupAtMs]);
+});

@@ -1,0 +1,61 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { CollectionType, item, utf8 } from '#base';
+import { encodeRespReply, type RespVersion } from '#protocol/commands';
+import { Store } from '#store';
+import { scoredShape } from '../syntax/scores.ts';
+import { buildListingReply, createListing, encodeInSteps, isLargeListing } from './listing.ts';
+
+test('a reply that is encoded in steps has the same bytes, although the collection changes meanwhile', async () => {
+  const store = new Store({ maxBytes: 10_000_000 });
+  const key = utf8('z');
+  const add = (from: number, to: number): void => {
+    store.edit(key, CollectionType.sortedSet, 1, (draft) => {
+      for (let i = from; i < to; i++) draft.put(item(utf8(`member-${i}`), undefined, i));
+      return true;
+    });
+  };
+  add(0, 3_500);
+  for (const version of [2, 3] as readonly RespVersion[])
+    for (const step of [1, -1] as const) {
+      const { collection } = store.get(key)!;
+      const { size } = collection!;
+      const [shape, toElements] = scoredShape(true);
+      const part = { at: step === 1 ? 5 : size - 6, count: size - 10, step };
+      const listing = createListing(collection, shape, toElements, part);
+      assert.ok(isLargeListing(listing));
+      const right = encodeRespReply(buildListingReply(listing), version);
+      let turns = 0;
+      const reply = await encodeInSteps(listing, collection!.keep(), version, async () => {
+        add(10_000 + 10 * turns, 10_010 + 10 * turns);
+        turns++;
+      });
+      assert.ok(turns >= 3);
+      assert.deepEqual(encodeRespReply(reply, version), right);
+    }
+});
+
+test('the memory of a collection returns if the client has gone', async () => {
+  const store = new Store({ maxBytes: 10_000_000 });
+  store.edit(utf8('s'), CollectionType.set, 1, (draft) => {
+    for (let i = 0; i < 3_000; i++) draft.put(item(utf8(`member-${i}`)));
+    return true;
+  });
+  const { collection } = store.get(utf8('s'))!;
+  const kept = collection!.keep();
+  let isReleased = false;
+  const watched = Object.assign(Object.create(kept), {
+    range: kept.range.bind(kept),
+    release: () => {
+      isReleased = true;
+      kept.release();
+    },
+  });
+  const gone = new Error('gone');
+  const listing = createListing(collection, 'set', ({ member }) => [member]);
+  await assert.rejects(
+    encodeInSteps(listing, watched, 2, () => Promise.reject(gone)),
+    gone,
+  );
+  assert.ok(isReleased);
+});

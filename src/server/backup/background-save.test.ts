@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
+import { HandClock } from '#testing';
+import { BackgroundSave } from './background-save.ts';
+import { Tasks } from './tasks.ts';
+
+/** A node whose uploads add no record. */
+function nodeIn(term: number | undefined) {
+  const logged: string[] = [];
+  const logger = { error: (_: unknown, message: string) => logged.push(message) };
+  const tasks = new Tasks(new HandClock(), logger as never, () => {});
+  const log = { status: () => ({}), settled: async () => {}, readBarrier: async () => {} };
+  const group = { log, requests: { admit: () => undefined } };
+  const context = { group, node: { leaderTerm: () => term }, uploader: { upload: async () => false }, tasks };
+  return { save: new BackgroundSave(context as never, {} as never, { isSealed: false } as never), tasks, logged };
+}
+
+test('a BGSAVE that has saved nothing logs the remedy', async () => {
+  const { save, logged } = nodeIn(undefined);
+  save.start();
+  assert.equal(save.isRunning, true);
+  await turn();
+  assert.deepEqual([save.isRunning, save.hasFailed], [false, true]);
+  assert.match(logged.join(), /will not be retried: BGSAVE failed.*run it on the leader/);
+});
+
+test('a failed snapshot stays an error of the backup only on the leader, which tries again', () => {
+  for (const term of [1, undefined]) {
+    const { save, tasks } = nodeIn(term);
+    save.recordSnapshotResult(new Error('access denied'));
+    assert.deepEqual([save.hasFailed, tasks.failures, tasks.errors.has('snapshot')], [true, 1, term !== undefined]);
+  }
+});

@@ -1,0 +1,31 @@
+import type { BackupContext } from './backup-context.ts';
+
+/**
+ * Waits until all committed entries are applied. A sole voter that has applied its whole log skips the read barrier,
+ * because the barrier fails once the node has left its cluster.
+ */
+export async function catchUp({ group: { log } }: Pick<BackupContext, 'group'>): Promise<void> {
+  const { confState, appliedIndex, lastIndex } = log.status();
+  if (log.isLeader && confState.voters.length === 1 && appliedIndex === lastIndex) return;
+  await log.settled();
+  await log.readBarrier();
+}
+
+/**
+ * Like `catchUp`, but gives up when `term` ends. A node that has left its cluster never passes the read barrier, so
+ * waiting for it would block the final upload.
+ */
+export async function catchUpIn(
+  context: Pick<BackupContext, 'group' | 'node'>,
+  term: number | undefined,
+): Promise<void> {
+  const { group, node } = context;
+  if (node.leaderTerm() !== term) return;
+  let stopWatching = (): void => {};
+  const termEnded = new Promise<void>((resolve) => {
+    stopWatching = group.log.onLeaderChange(() => {
+      if (node.leaderTerm() !== term) resolve();
+    });
+  });
+  await Promise.race([catchUp(context), termEnded]).finally(stopWatching);
+}

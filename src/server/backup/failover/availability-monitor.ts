@@ -1,0 +1,88 @@
+import type { Availability } from '#protocol/commands';
+import type { BackupContext } from '../backup-context.ts';
+import type { LeaseState } from '../lease/writer-lease.ts';
+import { reasons } from '../policy/failover-policy.ts';
+import type { StoreAccess } from './store-access.ts';
+
+/** The polling interval while clients are waiting. No event signals that a node has become ready. */
+const pollIntervalMs = 50;
+
+type Context = Pick<BackupContext, 'group' | 'lease' | 'tasks' | 'changes' | 'clock' | 'timing'>;
+
+/**
+ * Tracks whether this node can serve clients, and suspends or holds requests while it cannot. This depends on the
+ * writer lease: the period during which no other cluster can take over the backup.
+ */
+export class AvailabilityMonitor {
+  current: Availability = { kind: 'normal' };
+  readonly #context: Context;
+  readonly #access: StoreAccess;
+  readonly #compute: (lease: LeaseState) => Availability;
+  readonly #onChange: (availability: Availability) => void;
+  /** The state of this node's own writer lease at the last update. Always `valid` on a follower. */
+  #localLeaseState: LeaseState = 'valid';
+  #cancelTimer: (() => void) | undefined;
+
+  /** `compute` derives the availability from the state of the leader's lease. `onChange` receives each new result. */
+  constructor(
+    context: Context,
+    access: StoreAccess,
+    compute: (lease: LeaseState) => Availability,
+    onChange: (availability: Availability) => void,
+  ) {
+    this.#context = context;
+    this.#access = access;
+    this.#compute = compute;
+    this.#onChange = onChange;
+  }
+
+  start(): void {
+    this.#context.changes.listen(() => this.#update());
+    this.#update();
+  }
+
+  /** Starts checking the writer's lease periodically. Call this once Raft is running. */
+  watchLease(): void {
+    const { lease, tasks, timing, clock } = this.#context;
+    if (tasks.signal.aborted) return;
+    const stop = clock.every(timing.tickMs, () => {
+      lease.tick();
+      this.#update();
+    });
+    tasks.signal.addEventListener('abort', stop);
+  }
+
+  /** Detects an expired lease. Call this before each request: after a pause, sockets may be read before timers run. */
+  checkLease(): void {
+    if (this.#localLeaseState === 'valid' && this.#context.lease.checkExpired()) this.#update();
+  }
+
+  /** Recomputes the availability, applies it to reads and requests, and reports any change. */
+  #update(): void {
+    const { group, lease, tasks, clock } = this.#context;
+    this.#cancelTimer?.();
+    if (tasks.signal.aborted) return;
+    const localLeaseState = lease.checkState();
+    // The `handover` task regains an expired lease, and the `access` task reports the lease's state to the followers.
+    if (this.#localLeaseState === 'valid' && localLeaseState !== 'valid') tasks.wake('handover');
+    if (this.#localLeaseState !== localLeaseState) tasks.wake('access');
+    this.#localLeaseState = localLeaseState;
+    const leaderLeaseState = this.#access.checkLeaseState();
+    const next = this.#compute(leaderLeaseState);
+    if (next.kind === 'electing' || next.kind === 'failing-over')
+      this.#cancelTimer = clock.after(pollIntervalMs, () => this.#update());
+    // Publish a deadline, because other threads keep reading while this thread is paused. Read the clocks first, so
+    // that a pause here can only make the deadline earlier.
+    const now = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
+    const remainingMs = Math.min(lease.checkRemainingMs(), leaderLeaseState === 'valid' ? Number.POSITIVE_INFINITY : 0);
+    group.leaseTable.capExpiry({ monotonicMs: now.monotonicMs + remainingMs, wallMs: now.wallMs + remainingMs });
+    // Suspend the group only if the node is unavailable or the lease has expired. A node that is merely not ready yet
+    // may already be the leader, and must run the tasks that followers send.
+    const mustSuspend = next.kind === 'unavailable' || next.reason === reasons.leaseExpired;
+    group.suspend(mustSuspend ? next.reason : undefined);
+    group.requests.hold(leaderLeaseState === 'confirming');
+    if (next.kind === this.current.kind && next.reason === this.current.reason) return;
+    this.current = next;
+    this.#onChange(next);
+  }
+}

@@ -1,0 +1,232 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { ByteWriter, type Clock, CollectionType, hostLimits, silentLogger, systemClock, utf8 } from '#base';
+import {
+  CommandType,
+  DcacheError,
+  encodeLogEntry,
+  type ItemsOperation,
+  ItemsOperationType,
+  type UpdateCommand,
+  UpdateType,
+} from '#protocol/commands';
+import { MemoryStorage } from '#raft';
+import type { Member } from '#serf';
+import { CacheStateMachine, writeIdentity } from '#state';
+import { until } from '#testing';
+import { oldestLevel } from '../log/feature-gate.ts';
+import { featureLevel } from '../peers/handshake.ts';
+import { resolveOptions } from '../settings/options.ts';
+import { Group } from './group.ts';
+import type { Links, PartOptions } from './group-options.ts';
+
+/** A node that will bootstrap a cluster. A node of the oldest supported version waits in gossip, unless `isAlone`. */
+function newGroup(
+  clock: Clock,
+  isAlone: boolean,
+  options: Pick<PartOptions, 'checkWrite' | 'outage'> = {},
+  backup?: string,
+): Group {
+  const identity = new ByteWriter();
+  writeIdentity(identity, { name: 'founder', rpcAddr: 'founder:9200' });
+  const tags = new Map(Object.entries({ raft_id: '2', cluster: 'c', rpc_addr: 'old:9200' }));
+  const nothing = (): void => {};
+  const links = {
+    start: nothing,
+    stop: nothing,
+    send: nothing,
+    sendFrame: nothing,
+    ensureConnected: () => true,
+    reset: () => {},
+    probeHost: async () => true,
+    featureOf: () => oldestLevel,
+  };
+  return new Group({
+    settings: resolveOptions({ id: 'founder', http: true, ...(backup ? { backup } : {}) }),
+    localNode: {
+      openLog: { storage: new MemoryStorage(), raftId: 1, cluster: 'c' },
+      serf: { members: () => (isAlone ? [] : [{ name: 'old', status: 'alive', tags } as unknown as Member]) },
+      identity: () => identity.copy(),
+      announce: nothing,
+      noClusterAdvice: undefined,
+    },
+    makeStateMachine: (onStamp) => new CacheStateMachine({ maxBytes: 1_048_576 }, onStamp),
+    connect: () => links as unknown as Links,
+    observeRead: nothing,
+    clock,
+    logger: silentLogger,
+    onFatal: assert.ifError,
+    ...options,
+  });
+}
+
+test('a founder writes its first entries before it adds a node that waits, which may run an earlier version', async () => {
+  const group = newGroup(systemClock, false);
+  try {
+    await group.start(true, async () => {
+      await group.router.write({ type: CommandType.clear });
+      group.linkUp(2, undefined);
+      await group.router.write({ type: CommandType.clear });
+      await group.router.write({ type: CommandType.raise, level: featureLevel });
+    });
+    assert.deepEqual([group.stateMachine.level, group.log.otherMemberIds()], [featureLevel, []]);
+  } finally {
+    group.stopTasks();
+    await group.stop();
+  }
+});
+
+test('a cluster that has started from a backup keeps its eviction algorithm for ten minutes, so that it can be rolled back', async (t) => {
+  let aheadMs = 0;
+  const group = newGroup({ ...systemClock, monotonicMs: () => systemClock.monotonicMs() + aheadMs }, true);
+  t.after(() => {
+    group.stopTasks();
+    return group.stop();
+  });
+  await group.replaceState(async () => true);
+  await group.start(true);
+  const write = (key: string) =>
+    group.router.write({ type: CommandType.set, key: utf8(key), value: new Uint8Array(100_000), ttlMs: 0, flags: 0 });
+  for (let at = 0; at < 20; at++) await write(`key ${at}`);
+  assert.ok(group.stateMachine.store.stats().evictions > 0);
+  const { level } = group.stateMachine;
+  let runs = 0;
+  group.addPeriodicTask(() => runs++);
+  await until('the periodic tasks have run', () => runs > 1);
+  await write('after their commands');
+  assert.equal(group.stateMachine.level, level);
+  aheadMs = 600_000;
+  await until('it switches', () => group.stateMachine.level > level);
+});
+
+test('a write that the owner of the group rejects does not change the state', async (t) => {
+  const group = newGroup(systemClock, true, {
+    checkWrite: ({ type }) => {
+      if (type === CommandType.set) throw new DcacheError('busy', 'the backup is too far behind');
+    },
+  });
+  t.after(() => {
+    group.stopTasks();
+    return group.stop();
+  });
+  await group.start(true);
+  const key = utf8('key');
+  const write = async () => group.router.write({ type: CommandType.set, key, value: key, ttlMs: 0, flags: 0 });
+  await assert.rejects(write, /too far behind/);
+  assert.equal(group.stateMachine.read(key), undefined);
+});
+
+test('replaying a backup does not advance log time, because the founder may set its time back', async () => {
+  const group = newGroup(systemClock, true);
+  const stampMs = systemClock.wallMs() + 86_400_000;
+  await group.replaceState(async () => {
+    group.stateMachine.apply({ data: encodeLogEntry({ stampMs, commands: [{ type: CommandType.clear }] }) });
+    assert.ok(group.time.nowMs() < stampMs);
+    return true;
+  });
+});
+
+test('a sort is rejected if an unapplied write makes its source too large, and the source stays writable', async (t) => {
+  const group = newGroup(systemClock, true);
+  t.after(() => {
+    group.stopTasks();
+    return group.stop();
+  });
+  await group.start(true);
+  const listUpdate = (key: string, operation: ItemsOperation, replaces = false): UpdateCommand => ({
+    type: CommandType.update,
+    key: utf8(key),
+    update: { type: UpdateType.items, collection: CollectionType.list, event: 'rpush', operation, replaces },
+  });
+  const push = (key: string, count: number) =>
+    group.router.write(
+      listUpdate(key, { type: ItemsOperationType.insert, at: -1, elements: new Array(count).fill(utf8('1')) }),
+    );
+  // A list above the limit would take seconds to build, so the store reports that size for the lists of 7 elements.
+  const { store } = group.stateMachine;
+  const borrow = store.borrow.bind(store);
+  t.mock.method(store, 'borrow', (key: Uint8Array) => {
+    const entry = borrow(key);
+    if (entry?.collection?.size !== 7) return entry;
+    return { ...entry, collection: { size: hostLimits().request.sortedElements + 1 } };
+  });
+  // The sort of the longer source is prepared first.
+  for (const count of [1, 2_000]) {
+    const source = `source ${count}`;
+    await Promise.all([push('huge', 7), push(source, count)]);
+    const sorting = { order: 'number', isDescending: false, offset: 0, most: -1 } as const;
+    const renamed = group.router.write({
+      type: CommandType.update,
+      key: utf8('huge'),
+      update: { type: UpdateType.move, to: utf8(source), isCareful: false },
+    });
+    const sorted = group.router.write(
+      listUpdate('sorted', { type: ItemsOperationType.sort, from: utf8(source), ...sorting }, true),
+    );
+    await assert.rejects(sorted, { code: 'too-large' });
+    await renamed;
+    assert.equal((await push(source, 1)).count, 8);
+  }
+});
+
+test('a server with another member drops an abandoned write, and an embedded node does not', async (t) => {
+  async function screen(outage: PartOptions['outage']): Promise<void> {
+    let aheadMs = 0;
+    const clock = { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + aheadMs };
+    const group = newGroup(clock, false, { outage });
+    t.after(() => {
+      group.stopTasks();
+      return group.stop();
+    });
+    await group.start(true);
+    group.linkUp(2, undefined);
+    await until('the other node is a member', () => group.log.otherMemberIds().length > 0);
+    const sentAtMs = clock.monotonicMs();
+    group.abandonedWrites.onDown();
+    aheadMs = 2_000;
+    group.abandonedWrites.onUp(/* wasUnreachable */ false);
+    await group.router.screen({ failsFast: false, leftAtMs: sentAtMs + 1_000, checkedAtMs: sentAtMs }, sentAtMs);
+  }
+  await assert.rejects(screen(undefined), /the client left/);
+  await assert.doesNotReject(screen({ maxMs: 60_000, checkTransient: () => true }));
+});
+
+test('after a read of either kind, a node keeps its entries while it installs a snapshot', async (t) => {
+  for (const read of [
+    ({ router }: Group) => router.reader.findLocal(),
+    ({ router }: Group) => router.reader.barrier(/* failsFast */ false),
+  ]) {
+    const group = newGroup(systemClock, true);
+    t.after(() => {
+      group.stopTasks();
+      return group.stop();
+    });
+    await group.start(true);
+    await group.router.write({ type: CommandType.clear });
+    assert.equal(group.stateMachine.hasReaders(), false);
+    await read(group);
+    assert.equal(group.stateMachine.hasReaders(), true);
+  }
+});
+
+test('one of two voters resets its connection to a silent leader only if a backup is configured', async (t) => {
+  for (const backup of [undefined, 'file:///backup']) {
+    const group = newGroup(systemClock, true, {}, backup);
+    const attach = t.mock.method(group.log, 'attach');
+    try {
+      await group.start(true);
+      const status = group.log.status();
+      const twoVoters = { ...status, confState: { ...status.confState, voters: [1, 2] } };
+      const statusMock = t.mock.method(group.log, 'status', () => twoVoters);
+      t.mock.getter(group.forwarder, 'inFlight', () => 1);
+      const reset = t.mock.method(group.links, 'reset');
+      const [node] = attach.mock.calls[0]!.arguments;
+      for (const leader of [2, undefined]) node.emit('leader-change', { leader, term: status.term });
+      statusMock.mock.restore();
+      assert.equal(reset.mock.callCount(), backup ? 1 : 0);
+    } finally {
+      group.stopTasks();
+      await group.stop();
+    }
+  }
+});

@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { ServerInfo } from '#protocol';
+import { NotAppendedError } from '#protocol/commands';
+import type { CacheStateMachine } from '#state';
+import type { LogTime } from '../log/log-time.ts';
+import { make } from '../test/router.ts';
+import type { ChangeFeed } from '../watch/change-feed.ts';
+import { Requests } from './requests.ts';
+import type { Router } from './router.ts';
+import type { TaskRunner } from './task-runner.ts';
+
+function newRequests(router: Router): Requests {
+  const none = undefined as unknown;
+  return new Requests(
+    router,
+    none as CacheStateMachine,
+    none as LogTime,
+    none as ChangeFeed,
+    {} as TaskRunner,
+    { defaultTtlMs: 0, maxValueBytes: 100 },
+    () => undefined,
+  );
+}
+
+test('a node that has just joined does not return an incomplete list of members', () => {
+  const state = { members: [{ id: 'n1' }] as unknown as ServerInfo[], isComplete: false };
+  const router = { servers: () => state.members, knowsMembers: () => state.isComplete } as unknown as Router;
+  const requests = newRequests(router);
+  assert.deepEqual(requests.servers(), [], 'while it starts');
+  requests.open();
+  assert.throws(() => requests.servers(), { code: 'not-ready' });
+  assert.deepEqual(requests.knownServers(), state.members);
+  state.isComplete = true;
+  assert.deepEqual(requests.servers(), state.members);
+});
+
+test('behind a hung disk, the barrier of the I/O threads fails immediately', async () => {
+  const { router, passInLocalOutage } = make({ hasHungDisk: () => true }, { whyStuck: () => 'its disk hangs' });
+  const requests = newRequests(router);
+  requests.open();
+  await passInLocalOutage(1);
+  await assert.rejects(requests.barrier(), NotAppendedError);
+});

@@ -1,0 +1,80 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { turn } from '#testing';
+import { LocalOutage } from './local-outage.ts';
+
+type Voter = 'leaderless' | 'serving' | 'stopped' | 'unreachable';
+
+/** Node 1 has no leader. The other voters have the IDs from 2. */
+function leaderless(others: Voter[], isLearner = false, hasWitness = false) {
+  const ids = others.map((_, at) => at + 2);
+  const status = { id: 1, leader: undefined, confState: { voters: isLearner ? ids : [1, ...ids] } };
+  const responds = (id: number): boolean => ['leaderless', 'serving'].includes(others[id - 2]!);
+  const outage = new LocalOutage({
+    status: () => status as never,
+    health: { checkStuckAlone: () => false },
+    survey: (asked) => new Map(asked.filter(responds).map((id) => [id, { hasLeader: others[id - 2] === 'serving' }])),
+    probeHost: async (id) => others[id - 2] !== 'unreachable',
+    hasWitness,
+  });
+  return async (seconds = 0): Promise<boolean> => {
+    outage.poll(seconds);
+    await turn();
+    return outage.poll(seconds);
+  };
+}
+
+test('an outage is local if another voter has a leader, or a majority is behind a partition', async () => {
+  const cases: [Voter[], boolean][] = [
+    [['unreachable', 'serving'], true],
+    [['unreachable', 'unreachable'], true],
+    [['leaderless', 'unreachable', 'unreachable', 'unreachable'], true],
+    [['leaderless', 'leaderless'], false],
+    [['stopped', 'stopped'], false],
+    [['stopped', 'unreachable'], false],
+    [['leaderless', 'stopped', 'unreachable', 'unreachable'], false],
+    [['leaderless', 'unreachable', 'unreachable'], false],
+    [['unreachable'], false],
+    [[], false],
+  ];
+  for (const [others, isLocal] of cases) assert.equal(await leaderless(others)(), isLocal, others.join());
+});
+
+test('one of two voters that is cut off has a local outage once its partner must have won the vote of the backup', async () => {
+  const cases: [Voter[], hasWitness: boolean, seconds: number, isLocal: boolean][] = [
+    [['unreachable'], true, 7, true],
+    [['unreachable'], true, 6, false],
+    [['unreachable'], false, 7, false],
+    [['stopped'], true, 7, false],
+    [['unreachable', 'stopped'], true, 7, false],
+  ];
+  for (const [others, hasWitness, seconds, isLocal] of cases)
+    assert.equal(await leaderless(others, false, hasWitness)(seconds), isLocal, `${others} ${hasWitness} ${seconds}`);
+});
+
+test('a learner shares the outage of its voters, unless it is cut off from them', async () => {
+  assert.equal(await leaderless(['leaderless', 'stopped', 'stopped'], true)(), false);
+  assert.equal(await leaderless(['unreachable', 'unreachable', 'unreachable'], true)(), true);
+});
+
+test('a voter that responds again no longer counts as unreachable', async () => {
+  for (const later of ['leaderless', 'stopped'] as const) {
+    const others: Voter[] = ['unreachable', 'unreachable'];
+    const isLocal = leaderless(others);
+    assert.equal(await isLocal(), true);
+    others[0] = later;
+    assert.equal(await isLocal(), false, later);
+  }
+});
+
+test('a node that has a leader has a local outage only if it is stuck alone', () => {
+  for (const isStuckAlone of [false, true]) {
+    const outage = new LocalOutage({
+      status: () => ({ id: 1, leader: 2, confState: { voters: [1, 2, 3] } }) as never,
+      health: { checkStuckAlone: () => isStuckAlone },
+      survey: () => new Map([[2, { hasLeader: true }]]),
+      probeHost: async () => true,
+    });
+    assert.equal(outage.poll(), isStuckAlone);
+  }
+});

@@ -1,0 +1,52 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { ByteWriter, silentLogger } from '#base';
+import { CommandType, decodeLogEntry, salvageLevel } from '#protocol/commands';
+import type { EvictionPolicy } from '#store';
+import { HandClock } from '#testing';
+import { describeResetObstacle, Recovery, type RecoveryOptions } from './recovery.ts';
+
+test('a cluster without a majority announces a failover only if its backup is shared', () => {
+  const settings = { lostMajority: 'renew', backup: 'file:///backup' };
+  assert.match(describeResetObstacle(settings, true)!, /will fail over through its backup/);
+  assert.match(describeResetObstacle(settings, false)!, /cannot fail over/);
+  assert.equal(describeResetObstacle({ lostMajority: 'renew' }, false), undefined);
+});
+
+/** Returns the first command of voter `a` after `b` and `c` have restarted with these feature levels. */
+function firstCommand(eviction: EvictionPolicy, levels: readonly [number, number]): CommandType | undefined {
+  const names = ['a', 'b', 'c'];
+  const confState = { voters: [1, 2, 3], votersOutgoing: [], learners: [] };
+  let entry: Uint8Array | undefined;
+  const recovery = new Recovery({
+    log: {
+      id: 1,
+      status: () => ({ confState, lastTerm: 1, lastIndex: 9, commitIndex: 9, appliedIndex: 9 }),
+      pendingMembers: () => [],
+      forsakeVoters: (_: unknown, data: Uint8Array) => (entry = data),
+    },
+    members: () => [1, 12, 13].map((raftId, at) => ({ raftId, name: names[at], status: 'alive' })),
+    leaveNotices: new Map(),
+    links: { ensureConnected: () => true, sendFrame: () => {} },
+    directory: () => new Map(names.map((name, at) => [at + 1, { name }])),
+    time: { stamp: () => 1 },
+    libraries: () => undefined,
+    eviction: () => eviction,
+    featureOf: (id: number) => levels[id - 12],
+    isInMemory: true,
+    resetObstacle: () => undefined,
+    clock: new HandClock(),
+    logger: silentLogger,
+  } as unknown as RecoveryOptions);
+  const emptyInMemory = new ByteWriter().u8(1).u64(0).u64(0).u64(0).u64(0).copy();
+  for (const id of [12, 13]) recovery.receive(id, emptyInMemory);
+  assert.equal(recovery.attempt(), undefined);
+  return decodeLogEntry(entry!).commands[0]?.type;
+}
+
+test('a survivor keeps its keys only without eviction, and only if every running node can read that entry', () => {
+  assert.equal(firstCommand('none', [salvageLevel, salvageLevel]), CommandType.salvage);
+  assert.equal(firstCommand('none', [salvageLevel, salvageLevel - 1]), CommandType.renew);
+  for (const policy of ['volatile', 's3fifo'] as const)
+    assert.equal(firstCommand(policy, [salvageLevel, salvageLevel]), CommandType.renew);
+});

@@ -1,0 +1,108 @@
+import type { ServerOptions } from './options.ts';
+import { defaultOf, optionName, settingNamed, settings } from './settings.ts';
+import { readStoredName } from './stored-name.ts';
+import type { Setting } from './table.ts';
+import { booleanOf, parseSetting, type RawValue } from './values.ts';
+
+/** The sources of a value, in order of priority. */
+type Source = 'flag' | 'environment' | 'file' | 'default';
+
+/** A setting's unparsed value, and the source that provided it. */
+export interface EffectiveSetting {
+  readonly setting: Setting;
+  /** The value as the user wrote it. Undefined if no source provides one and the default has no text form. */
+  readonly written: RawValue | undefined;
+  readonly source: Source;
+  /** The flag, variable or file that contains the value. */
+  readonly place: string;
+}
+
+/** The values of one source, by setting name. */
+export interface SourceValues {
+  readonly source: Source;
+  readonly values: ReadonlyMap<string, RawValue>;
+  /** Describes where a setting's value came from, for use in messages. */
+  readonly placeOf: (name: string) => string;
+}
+
+/** Returns every setting with its value from the first source that has one. `sources` must be in order of priority. */
+export function resolveSettings(sources: readonly SourceValues[]): EffectiveSetting[] {
+  const findExplicit = (setting: Setting): EffectiveSetting | undefined => {
+    for (const { source, values, placeOf } of sources) {
+      const written = values.get(setting.name);
+      if (written !== undefined) return { setting, written, source, place: placeOf(setting.name) };
+    }
+    return undefined;
+  };
+  // Some defaults depend on the storage mode. An invalid value is reported later, by `toOptions`.
+  const inMemory = booleanOf(String(findExplicit(settingNamed('in-memory')!)?.written)) ?? true;
+  const storage = { inMemory, hasBackup: Boolean(findExplicit(settingNamed('backup')!)?.written) };
+  return settings.map(
+    (setting) =>
+      findExplicit(setting) ?? { setting, written: defaultOf(setting, storage), source: 'default', place: 'default' },
+  );
+}
+
+const protocolSettings = ['grpc', 'http', 'resp'];
+/** The settings that enable the Redis protocol even if `--resp` is not set. */
+const redisPortSettings = ['redis-port', 'redis-cluster-port'];
+
+/** If no flag, variable or file enables a protocol, enables every protocol that is not explicitly disabled. */
+export function withDefaultProtocols(effective: readonly EffectiveSetting[]): readonly EffectiveSetting[] {
+  const enablesProtocol = ({ setting: { name }, source, written }: EffectiveSetting): boolean =>
+    source !== 'default' &&
+    (redisPortSettings.includes(name) || (protocolSettings.includes(name) && booleanOf(String(written)) !== false));
+  if (effective.some(enablesProtocol)) return effective;
+  return effective.map((value) =>
+    protocolSettings.includes(value.setting.name) && value.source === 'default' ? { ...value, written: 'true' } : value,
+  );
+}
+
+/** Defaults `--id` to the name stored in the data directory, because each new container has a different host name. */
+export function withStoredName(effective: readonly EffectiveSetting[]): readonly EffectiveSetting[] {
+  const rawValueOf = (name: string): string => String(effective.find(({ setting }) => setting.name === name)!.written);
+  const isDurable = booleanOf(rawValueOf('in-memory')) === false;
+  const storedName = isDurable ? readStoredName(rawValueOf('data-dir')) : undefined;
+  return effective.map((value) =>
+    storedName && value.setting.name === 'id' && value.source === 'default' ? { ...value, written: storedName } : value,
+  );
+}
+
+/**
+ * Returns a warning if `--data-dir` or `--fsync` was given but the log is in memory, unless `--in-memory` was set
+ * explicitly.
+ */
+export function unusedDataDirWarning(effective: readonly EffectiveSetting[]): string | undefined {
+  const find = (name: string): EffectiveSetting => effective.find(({ setting }) => setting.name === name)!;
+  // The container image always sets the data directory, even in engine mode.
+  const isFromImage = find('data-dir').source === 'environment';
+  if (isFromImage && find('engine').written) return undefined;
+  // Name the setting that the user chose, rather than a default or the image's data directory.
+  const isAboutFsync = find('data-dir').source === 'default' || (isFromImage && find('fsync').source !== 'default');
+  const { setting, written, source, place } = find(isAboutFsync ? 'fsync' : 'data-dir');
+  if (source === 'default' || find('in-memory').source !== 'default') return undefined;
+  const where = source === 'flag' ? '' : ` (${place})`;
+  return `--${setting.name} ${written} has no effect${where}: the log is kept in memory, and all data is lost when all nodes stop; use --in-memory=false to keep it on disk, or --in-memory to confirm this`;
+}
+
+/** The options of the `dcache` command, which also configures the logger. */
+export type RunOptions = ServerOptions & { readonly logLevel: string; readonly logFormat: string };
+
+/**
+ * Converts settings to server options. If a value is invalid, throws a `TypeError` that gives its source and the
+ * allowed values.
+ */
+export function toOptions(effective: readonly EffectiveSetting[]): RunOptions {
+  const options: Record<string, unknown> = {};
+  for (const { setting, written, place, source } of effective) {
+    if (written === undefined || (setting.isOnlyIfGiven && source === 'default')) continue;
+    try {
+      options[optionName(setting)] = parseSetting(setting, written);
+    } catch (error) {
+      // The message already mentions the flag. Add the source if the value came from a variable or a file.
+      const message = (error as Error).message;
+      throw new TypeError(source === 'flag' || source === 'default' ? message : `${message} (${place})`);
+    }
+  }
+  return options as unknown as RunOptions;
+}
