@@ -10,14 +10,12 @@ ARG NODE_IMAGE=node:26-slim
 
 FROM ${NODE_IMAGE} AS build
 WORKDIR /src
-COPY package.json package-lock.json tsconfig.base.json LICENSE ./
-COPY packages packages
-COPY test/package.json test/
+COPY package.json package-lock.json tsconfig.json LICENSE ./
+COPY src src
 COPY scripts/build scripts/build
-RUN npm ci --ignore-scripts --no-audit --no-fund && npx tsc -b packages/all packages/embedded \
-  && node packages/lua/dist/build/main.js && node scripts/build/bundle.mjs
+RUN npm ci --ignore-scripts --no-audit --no-fund && npm run prepare
 # Keep only the dependencies that are not bundled.
-RUN rm -rf node_modules && npm ci --ignore-scripts --omit=dev --no-audit --no-fund --workspaces=false
+RUN rm -rf node_modules && npm ci --ignore-scripts --omit=dev --no-audit --no-fund
 
 FROM ${NODE_IMAGE}
 ENV NODE_ENV=production DCACHE_DATA_DIR=/data

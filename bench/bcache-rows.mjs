@@ -35,7 +35,7 @@ const libraries = {
   },
 };
 if (process.argv[2]) {
-  const other = await import(pathToFileURL(resolve(process.argv[2], 'packages/bcache/dist/index.js')).href);
+  const other = await import(pathToFileURL(resolve(process.argv[2], 'lib/bcache.js')).href);
   libraries['other bcache'] = (maxKeys) => other.createCache({ maxKeys, ttl });
 }
 

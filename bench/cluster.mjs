@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { eventually, freePort } from '#testing';
 
-const ownBin = join(dirname(fileURLToPath(import.meta.url)), '../packages/server/bin/dcache.js');
+const ownBin = join(dirname(fileURLToPath(import.meta.url)), '../lib/dcache-bin.js');
 
 /** Everything that a benchmark has started or created. `end` removes it. */
 export class Bench {

@@ -50,12 +50,12 @@ async function compare(rounds, ms) {
     const engine = ['--engine', `redis://127.0.0.1:${redis}`, '--resp', '--http', '--grpc', '--log-level', 'error'];
     await eventually('Redis answers', () => opened(redis, ends));
     bench.start(process.execPath, [
-      fileURLToPath(new URL('../src/bin/dcache.ts', import.meta.url)),
+      fileURLToPath(new URL('../lib/dcache-bin.js', import.meta.url)),
       ...['--addr', `127.0.0.1:${await freePort()}`, '--rpc-port', `${rpc}`, ...engine],
     ]);
     const own = await freePort();
     bench.start(process.execPath, [
-      fileURLToPath(new URL('../src/bin/dcache.ts', import.meta.url)),
+      fileURLToPath(new URL('../lib/dcache-bin.js', import.meta.url)),
       ...['--addr', `127.0.0.1:${await freePort()}`, '--rpc-port', `${own}`, '--bootstrap'],
       ...['--http', '--grpc', '--log-level', 'error'],
     ]);

@@ -13,7 +13,7 @@ import { redisProgram } from './redis.mjs';
 const { keys = '10000000', nodes = '1' } = parseArgs({
   options: { keys: { type: 'string' }, nodes: { type: 'string' } },
 }).values;
-const binOf = (path) => fileURLToPath(new URL(`../src/${path}`, import.meta.url));
+const binOf = (path) => fileURLToPath(new URL(`../lib/${path}`, import.meta.url));
 const ask = (port, ...words) =>
   execFileSync('redis-cli', ['-p', `${port}`, ...words], { encoding: 'utf8', stdio: 'pipe' }).trim();
 
@@ -21,7 +21,7 @@ const ask = (port, ...words) =>
 async function measure(port, ...args) {
   const startMs = performance.now();
   const child = spawn(process.execPath, [
-    binOf('client/bin/dcache-client.js'),
+    binOf('dcache-client-bin.js'),
     'import',
     '--addr',
     `127.0.0.1:${port}`,
@@ -62,14 +62,7 @@ try {
         ? [`127.0.0.1:${gossip}`, '--bootstrap']
         : [`127.0.0.1:${await freePort()}`, '--join', `127.0.0.1:${gossip}`];
     const flags = ['--id', `n${at}`, '--rpc-port', `${ports[at]}`, '--resp', '--max-bytes', `${keys * 200 + 2 ** 24}`];
-    bench.start(process.execPath, [
-      binOf('server/bin/dcache.js'),
-      ...flags,
-      '--log-level',
-      'error',
-      '--serf-addr',
-      ...place,
-    ]);
+    bench.start(process.execPath, [binOf('dcache-bin.js'), ...flags, '--log-level', 'error', '--serf-addr', ...place]);
   }
   for (const port of ports) await eventually('a node serves', () => ask(port, 'DBSIZE') === '0');
   const file = join(bench.folder, 'dump.rdb');

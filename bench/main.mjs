@@ -44,26 +44,11 @@ const benchmarks = {
   raft: 'How many durable writes per second does Raft alone commit?',
   snapshot: 'How long does a snapshot block the event loop?',
 };
-const usesBundle = [
-  'compare',
-  'one-bad-node',
-  'resp',
-  'application',
-  'zones',
-  'commands',
-  'embedded',
-  'footprint',
-  'replay',
-  'one-caller',
-  'client-cost',
-  'overload',
-  'large',
-];
 const collectsGarbage = ['bcache', 'bcache-rows', 'snapshot'];
 
 const [name, ...options] = process.argv.slice(2);
 if (Object.hasOwn(benchmarks, name)) {
-  runNpm(`run --silent ${usesBundle.includes(name) ? 'prepare' : 'build'}`);
+  runNpm('run --silent prepare');
   const flags = collectsGarbage.includes(name) ? ['--expose-gc'] : [];
   const script = fileURLToPath(new URL(`${name}.mjs`, import.meta.url));
   process.exitCode = spawnSync(process.execPath, [...flags, script, ...options], { stdio: 'inherit' }).status ?? 1;

@@ -1,4 +1,4 @@
-// Runs the compiled tests:
+// Runs the tests:
 // - `npm test`: the fast tests
 // - `npm test -- rest`: all others
 // - `npm test -- all`: both
@@ -13,16 +13,13 @@
 // The suffix of a file says to which group it belongs: see `kindOf`.
 //
 // With `--list`, it only prints the chosen files. `--coverage` adds the lines that the tests have not reached in their packages.
-// Other flags are passed to `node --test`.
-//
-// The list of files is made from the sources, because `tsc -b` keeps the output of deleted files. The files are passed
-// one by one, because not all versions of Node.js accept folders or globs.
+// Other flags, such as `--watch`, are passed to `node --test`.
 
 import { execFileSync, spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { globSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { availableParallelism, getPriority, setPriority, tmpdir } from 'node:os';
-import { dirname, join, relative } from 'node:path';
+import { dirname, join, relative, sep } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { packWorkspace } from './interop/packed.mjs';
 import { kindOf, testsFor } from './test/test-choice.mjs';
@@ -33,40 +30,18 @@ const passedOn = process.argv.slice(2).filter((arg) => arg.startsWith('-') && ar
 /** How many of the slowest files are printed. */
 const slowestFiles = 20;
 
-/** Returns all `*.test.ts` files below `dir`, relative to it. */
-function testsBelow(dir) {
-  if (!existsSync(dir)) return [];
-  return readdirSync(dir, { recursive: true })
-    .map((file) => String(file).replaceAll('\\', '/'))
-    .filter((file) => file.endsWith('.test.ts') && !file.includes('node_modules') && !file.startsWith('dist'))
-    .sort();
-}
-
-const suites = [
-  ...readdirSync(join(root, 'packages')).flatMap((name) => {
-    const folder = join(root, 'packages', name);
-    return [
-      { name, source: join(folder, 'src'), built: join(folder, 'dist') },
-      { name: `${name}/test`, source: join(folder, 'test'), built: join(folder, 'test') },
-    ];
-  }),
-  ...['integration', 'install'].map((name) => ({
-    name,
-    source: join(root, 'test', name),
-    built: join(root, 'test', 'dist', name),
-    usesPacked: true,
-  })),
-];
-
-const tests = suites.flatMap((suite) =>
-  testsBelow(suite.source).map((file) => ({
-    suite,
+const tests = globSync(['src/**/*.test.ts', 'test/{integration,install}/**/*.test.ts'], { cwd: root })
+  .map((file) => file.replaceAll(sep, '/'))
+  .sort()
+  .map((file) => ({
+    file,
+    source: join(root, file),
     kind: kindOf(file),
-    name: `${suite.name}/${file}`,
-    file: relative(root, join(suite.built, file.replace(/\.ts$/, '.js'))),
-    source: join(suite.source, file),
-  })),
-);
+    /** The path without `src/` or `test/`, which begins with the name of the suite. */
+    name: file.replace(/^\w+\//, ''),
+    suite: file.split('/')[1],
+    isEndToEnd: file.startsWith('test/'),
+  }));
 /** The names for groups of tests. */
 const named = new Map([
   ['all', () => true],
@@ -84,7 +59,7 @@ function testsOfPlace(word) {
   const { found, why } = testsFor(word, tests, bases);
   if (why) console.log(`${why}: ${found.map(({ name }) => name).join(', ')}\n`);
   if (found.length > 0) return found;
-  const known = [...new Set(suites.map((suite) => suite.name.split('/')[0]))].join(', ');
+  const known = [...new Set(tests.map(({ suite }) => suite))].join(', ');
   console.error(
     `found no tests for ${word}; specify a source file, a test file, a directory, a group (${[...named.keys()].join(', ')}), a package (${known}), or PACKAGE/DIRECTORY`,
   );
@@ -94,27 +69,22 @@ const chosen = tests.filter(
   (one) => asked.has(one) && (groupNames.length === 0 || groupNames.some((name) => named.get(name)(one))),
 );
 if (passedOn.includes('--list')) {
-  await print(chosen.map(({ source }) => `${relative(root, source)}\n`).join(''));
+  await print(chosen.map(({ file }) => `${file}\n`).join(''));
   process.exit();
 }
 const isOnlyFast = String(groupNames) === 'fast';
-const missing = chosen.filter(({ file }) => !existsSync(join(root, file)));
-if (missing.length > 0) {
-  console.error(`missing compiled tests: ${missing.map(({ file }) => file).join(', ')}; run npm run build`);
-  process.exit(2);
-}
 if (chosen.length === 0) {
   console.error(`found no ${groupNames.join(' or ')} tests in ${places.join(', ')}`);
   process.exit(2);
 }
 
 if (process.argv.includes('--coverage')) {
-  const packages = new Set(chosen.map(({ suite }) => (suite.usesPacked ? '*' : suite.name.split('/')[0])));
-  process.env.COVERED_PACKAGES = [...packages].join();
+  const packages = new Set(chosen.map(({ suite, isEndToEnd }) => (isEndToEnd ? '*' : suite)));
   passedOn.push(
     '--experimental-test-coverage',
-    '--test-coverage-exclude=**/*.test.*',
-    ...[...packages].map((name) => `--test-coverage-include=packages/${name}/{src,dist}/**`),
+    '--test-coverage-include-all',
+    '--test-coverage-exclude={**/*.test.ts,src/*/test/**}',
+    ...[...packages].map((name) => `--test-coverage-include=src/${name}/**/*.ts`),
   );
 }
 
@@ -124,9 +94,10 @@ process.env.OVERWRITE_REUSED_MEMORY = '1';
 // The gate always tests the same cases. The full run looks for new ones, and a failure prints its seed.
 process.env.PROPERTY_SEED ??= process.env.FULL_TESTS === '1' ? String(randomInt(2 ** 31)) : '1';
 
-// `npm start` and the image run lib/, which `npm run build` does not update. The gate has made it, and shares it between its steps.
-const usesLib = chosen.some(({ name, kind }) => kind !== 'fast' && name.startsWith('integration/deploy/'));
-if (usesLib && !process.env.PACKED_WORKSPACE)
+// Each process would otherwise strip the types of all its modules again.
+process.env.NODE_COMPILE_CACHE ??= join(root, 'node_modules/.cache/compiled');
+
+if (chosen.some(startsPrograms))
   execFileSync(process.execPath, ['scripts/build/bundle.mjs'], { cwd: root, stdio: 'inherit' });
 
 const children = [];
@@ -136,9 +107,8 @@ for (const signal of ['SIGINT', 'SIGTERM'])
   });
 
 const folder = mkdtempSync(join(tmpdir(), 'dcache-tests-'));
-// Most tests of clusters and all tests of installing use the packed programs: pack them once. For a few files, that takes
-// longer than it saves.
-const packs = !process.env.PACKED_WORKSPACE && !isOnlyFast && chosen.filter(({ suite }) => suite.usesPacked).length > 3;
+// Several files of tests install the tarball, so pack it once.
+const packs = !process.env.PACKED_WORKSPACE && !isOnlyFast && chosen.filter(({ isEndToEnd }) => isEndToEnd).length > 3;
 const packed = packs ? join(folder, 'packed') : undefined;
 let code = 1;
 try {
@@ -155,13 +125,19 @@ if (wanted.length === 0)
   console.log(`\nRan ${chosen.length} of ${tests.length} test files. To run the others: npm test -- rest`);
 process.exit(code);
 
+/** Whether a test uses the bundles in lib/, which must then be up to date. */
+function startsPrograms({ kind, isEndToEnd, source }) {
+  if (isEndToEnd || kind === 'long' || kind === 'waiting') return true;
+  return /dcacheBin|clientBin|'dcache['/]/.test(readFileSync(source, 'utf8'));
+}
+
 /** Returns the files to run. A new file imports all tests that run together, after the seed for their properties. */
 function grouped(tests) {
   const groups = new Map();
-  for (const { suite, name, file, kind } of tests) {
-    const isAlone = kind !== 'fast' || suite.usesPacked;
+  for (const { suite, name, file, kind, isEndToEnd } of tests) {
+    const isAlone = kind !== 'fast' || isEndToEnd;
     // One process for the whole server would outlast all others.
-    const ofPackage = name.startsWith('server/api/') ? 'server/api' : suite.name;
+    const ofPackage = name.startsWith('server/api/') ? 'server/api' : suite;
     const shared = isOnlyFast ? ofPackage : dirname(name);
     // These run the same code, and optimizing it again would take a large part of their time in the gate.
     const runsNodes =
@@ -230,11 +206,10 @@ async function printSlowest() {
 /** The reporters of the user, or `spec`, and one that writes the durations of the files. */
 function reporters(title) {
   const count = (flag) => passedOn.filter((arg) => arg.startsWith(`${flag}=`)).length;
-  const spec = process.argv.includes('--coverage') ? new URL('./test/coverage-reporter.mjs', import.meta.url) : 'spec';
   return [
     `--test-reporter=${new URL('./test/test-times.mjs', import.meta.url)}`,
     `--test-reporter-destination=${join(folder, `${title}.times`)}`,
-    ...(count('--test-reporter') === 0 ? [`--test-reporter=${spec}`] : []),
+    ...(count('--test-reporter') === 0 ? ['--test-reporter=spec'] : []),
     ...(count('--test-reporter-destination') === 0 ? ['--test-reporter-destination=stdout'] : []),
   ];
 }
@@ -248,13 +223,7 @@ function print(text) {
 function run({ title, tests, atOnce, hasLowPriority }, isShown) {
   // Tests with a low priority can wait long for a processor.
   const minutes = (hasLowPriority ? 75 : 15) * (process.env.FULL_TESTS === '1' ? 4 : 1);
-  const flags = [
-    '--enable-source-maps',
-    '--test',
-    `--test-timeout=${minutes * 60_000}`,
-    `--test-concurrency=${atOnce}`,
-    ...reporters(title),
-  ];
+  const flags = ['--test', `--test-timeout=${minutes * 60_000}`, `--test-concurrency=${atOnce}`, ...reporters(title)];
   const startMs = performance.now();
   const child = spawn(process.execPath, [...flags, ...passedOn, ...grouped(tests)], {
     cwd: root,

@@ -15,7 +15,7 @@ function replacing(filter, from, to) {
       const text = readFileSync(path, 'utf8');
       const contents = text.replace(from, () => to);
       if (contents === text) throw new Error(`${path} no longer has ${from}: update scripts/build/bundle-embedded.mjs`);
-      return { contents };
+      return { contents, loader: 'ts' };
     });
   return { name: `replace ${from}`, setup };
 }
@@ -25,26 +25,26 @@ const unused = {
   name: 'unused parts',
   setup({ onLoad, onResolve }) {
     // The libraries for health and reflection of gRPC read files beside them. `dcache-client` needs neither.
-    onLoad({ filter: onAnySystem(/server\/dist\/api\/grpc\/health\.js$/) }, () => ({
+    onLoad({ filter: onAnySystem(/src\/server\/api\/grpc\/health\.ts$/) }, () => ({
       contents: 'export class GrpcHealth { addTo() {} leave() {} stop() {} } export function addReflection() {}',
     }));
-    onResolve({ filter: /^@opentelemetry\/api$|\/io\/io-threads\.js$/ }, ({ path, kind }) =>
+    onResolve({ filter: /^@opentelemetry\/api$|\/io\/io-threads\.ts$/ }, ({ path, kind }) =>
       kind === 'dynamic-import' ? { path: `node:unused/${path}`, external: true } : undefined,
     );
   },
 };
 
-/** Writes the code of the thread to lib/. `build` makes a bundle, `common` are the options of all bundles, and `built` finds a built file. */
-export async function bundleThread(build, common, built) {
+/** Writes the code of the thread to lib/. `build` makes a bundle, `common` are the options of all bundles, and `source` finds a source file. */
+export async function bundleThread(build, common, source) {
   const textOf = async (file, options) => {
     const small = { write: false, minifyWhitespace: true };
-    return (await build({ ...common, entryPoints: [built(file)], ...small, ...options })).outputFiles[0].text;
+    return (await build({ ...common, entryPoints: [source(file)], ...small, ...options })).outputFiles[0].text;
   };
   const writer = Buffer.from(await textOf('raft/disk/write-worker.ts', { format: 'esm' })).toString('base64');
-  const lua = readFileSync(built('lua/dist/lua.wasm')).toString('base64');
-  const page = readdirSync(built('server/page')).map((name) => [
+  const lua = readFileSync(source('lua/lua.wasm')).toString('base64');
+  const page = readdirSync(source('server/page/public')).map((name) => [
     name,
-    readFileSync(built(`server/page/${name}`), 'utf8'),
+    readFileSync(source(`server/page/public/${name}`), 'utf8'),
   ]);
   const code = await textOf('embedded/thread.ts', {
     format: 'cjs',
@@ -52,17 +52,17 @@ export async function bundleThread(build, common, built) {
     plugins: [
       unused,
       replacing(
-        /server\/dist\/page\/files\.js$/,
+        /src\/server\/page\/files\.ts$/,
         /readFileSync\(new URL\(.*\), 'utf8'\)/,
         `(${JSON.stringify(Object.fromEntries(page))})[file]`,
       ),
       replacing(
-        /raft\/dist\/disk\/write-worker\.js$/,
-        "new URL('./write-worker.js', import.meta.url)",
+        /src\/raft\/disk\/write-worker\.ts$/,
+        "new URL('./write-worker.ts', import.meta.url)",
         `new URL('data:text/javascript;base64,${writer}')`,
       ),
       replacing(
-        /lua\/dist\/vm\.js$/,
+        /src\/lua\/vm\.ts$/,
         "readFileSync(new URL('./lua.wasm', import.meta.url))",
         `Buffer.from('${lua}', 'base64')`,
       ),
@@ -77,7 +77,7 @@ export const threadFromText = {
   name: 'the thread from its text',
   setup({ onLoad, onResolve }) {
     onResolve({ filter: /\/embedded-thread\.cjs$/ }, ({ path }) => ({ path, external: true }));
-    onLoad({ filter: onAnySystem(/embedded\/dist\/start-thread\.js$/) }, () => ({
+    onLoad({ filter: onAnySystem(/src\/embedded\/start-thread\.ts$/) }, () => ({
       contents: `import code from './${codeFile}';
         export const startThread = (options) =>
           Reflect.construct(process.getBuiltinModule('node:worker_threads').Worker, [code, { ...options, eval: true }]);`,

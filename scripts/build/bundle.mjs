@@ -1,7 +1,17 @@
-// Creates lib/, the contents of the published root package: server, client and bcache with their dependencies, as ES
+// Creates lib/, the contents of the published package: server, client and bcache with their dependencies, as ES
 // modules and CommonJS, with types. A bundle loads in half the time that hundreds of files take, and contains no unused
 // code.
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { isBuiltin } from 'node:module';
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -12,31 +22,28 @@ import { bundleTypes } from './bundle-types.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
 const lib = join(root, 'lib');
-const built = (path) => join(root, 'packages', path);
+const source = (path) => join(root, 'src', path);
 
 /** The modules that programs can import: name after `dcache/` -> file. */
 const libraries = {
-  index: built('all/index.ts'),
-  server: built('server/index.ts'),
-  testing: built('server/solo/testing.ts'),
-  embedded: built('embedded/index.ts'),
-  client: built('client/index.ts'),
-  bcache: built('bcache/index.ts'),
-  'bcache-keyv': built('bcache/adapters/keyv.ts'),
-  'bcache-fastify': built('bcache/adapters/fastify.ts'),
-  'bcache-next': built('bcache/adapters/next.ts'),
-  'bcache-redis': built('bcache/adapters/redis.ts'),
-  'bcache-rate-limit': built('bcache/adapters/rate-limit.ts'),
+  index: source('all/index.ts'),
+  server: source('server/index.ts'),
+  testing: source('server/solo/testing.ts'),
+  embedded: source('embedded/index.ts'),
+  client: source('client/index.ts'),
+  bcache: source('bcache/index.ts'),
+  'bcache-keyv': source('bcache/adapters/keyv.ts'),
+  'bcache-fastify': source('bcache/adapters/fastify.ts'),
+  'bcache-next': source('bcache/adapters/next.ts'),
+  'bcache-redis': source('bcache/adapters/redis.ts'),
+  'bcache-rate-limit': source('bcache/adapters/rate-limit.ts'),
 };
 const programs = {
-  'dcache-bin': built('server/bin/dcache.js'),
-  'dcache-client-bin': built('client/bin/dcache-client.js'),
-  'healthcheck-bin': built('server/bin/healthcheck.js'),
-  'io-worker': built('server/io/io-worker.ts'),
+  'dcache-bin': source('bin/dcache.ts'),
+  'dcache-client-bin': source('bin/dcache-client.ts'),
+  'healthcheck-bin': source('bin/healthcheck.ts'),
+  'io-worker': source('server/io/io-worker.ts'),
 };
-
-for (const file of Object.values({ ...libraries, ...programs }))
-  if (!existsSync(file)) throw new Error(`${file} is missing: run npm run build first`);
 
 const last = join(lib, 'THIRD-PARTY-LICENSES.txt');
 if (isMade()) {
@@ -44,24 +51,19 @@ if (isMade()) {
   process.exit();
 }
 
-/**
- * Whether nothing has changed since the last run. npm runs this script twice when it installs the package from git or
- * packs it after an installation.
- */
+/** Whether nothing has changed since the last run. Tests, benchmarks and npm run this script whenever they need lib/. */
 function isMade() {
   if (!existsSync(last)) return false;
   const madeMs = statSync(last).mtimeMs;
-  const inputs = readdirSync(join(root, 'packages')).flatMap((name) =>
-    ['dist', 'bin', 'page', 'package.json'].map((part) => built(join(name, part))),
-  );
-  const isOlder = (path) => {
-    if (!existsSync(path)) return true;
-    const found = statSync(path);
-    // The time of a folder shows that a file was deleted.
-    if (found.mtimeMs > madeMs) return false;
-    return !found.isDirectory() || readdirSync(path).every((name) => isOlder(join(path, name)));
-  };
-  return [...inputs, join(root, 'package-lock.json'), join(root, 'scripts')].every(isOlder);
+  const sources = globSync('src/**/*.*', { cwd: root, exclude: ['**/*.test.ts', 'src/*/test', 'src/{sim,testing}'] });
+  // The time of the page's directory shows that a file was deleted. A deleted module also changes its importer.
+  const inputs = [
+    ...sources,
+    ...globSync('scripts/build/*', { cwd: root }),
+    'src/server/page/public',
+    'package-lock.json',
+  ];
+  return inputs.every((path) => statSync(join(root, path)).mtimeMs <= madeMs);
 }
 
 /** Not bundled: a package with a WebAssembly file, and packages that belong to the application. */
@@ -74,10 +76,10 @@ const external = ['@cdktn/hcl2json', 'fastify', 'keyv', 'next'];
 const versions = {
   name: 'the version as text',
   setup({ onLoad }) {
-    onLoad({ filter: onAnySystem(/packages\/(client|server)\/dist\/version\.js$/) }, ({ path }) => {
-      const { version } = JSON.parse(readFileSync(join(dirname(path), '../package.json'), 'utf8'));
-      return { contents: `export const version = ${JSON.stringify(version)};` };
-    });
+    const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+    onLoad({ filter: onAnySystem(/src\/(client|server)\/version\.ts$/) }, () => ({
+      contents: `export const version = ${JSON.stringify(version)};`,
+    }));
   },
 };
 
@@ -105,9 +107,11 @@ const moved = {
       onLoad({ filter: onAnySystem(filter) }, ({ path }) => {
         const text = readFileSync(path, 'utf8');
         if (!text.includes(from)) throw new Error(`${path} no longer reads ${from}: update scripts/build/bundle.mjs`);
-        return { contents: text.replaceAll(from, to) };
+        return { contents: text.replaceAll(from, to), loader: 'default' };
       });
-    change(/server\/dist\/page\/files\.js$/, '../../page/', './page/');
+    change(/src\/server\/page\/files\.ts$/, './public/', './page/');
+    change(/src\/server\/io\/thread-handle\.ts$/, './io-worker.ts', './io-worker.js');
+    change(/src\/raft\/disk\/write-worker\.ts$/, './write-worker.ts', './write-worker.js');
     change(/grpc-health-check\/build\/src\/health\.js$/, '/../../proto', '/proto');
     change(/@grpc\/reflection\/build\/src\/implementations\/reflection-v1(alpha)?\.js$/, '../../proto/', './proto/');
   },
@@ -182,17 +186,17 @@ await build({
 const testing = { entryPoints: { testing: testingFile }, inject: [join(root, 'scripts/build/real-time.js')] };
 await build({ ...serverAsModule, ...testing, chunkNames: 'testing-[name]-[hash]' });
 
-await bundleThread(build, common, built);
+await bundleThread(build, common, source);
 
 // The edge runtime of Next.js cannot load the chunks that the other modules share.
 await build({
   ...common,
-  entryPoints: { 'bcache-next-edge': built('bcache/adapters/next-edge.ts') },
+  entryPoints: { 'bcache-next-edge': source('bcache/adapters/next-edge.ts') },
   format: 'esm',
 });
 
 // The worker thread of the log gets a bundle of its own, without the rest of the server.
-await build({ ...common, entryPoints: { 'write-worker': built('raft/disk/write-worker.ts') }, format: 'esm' });
+await build({ ...common, entryPoints: { 'write-worker': source('raft/disk/write-worker.ts') }, format: 'esm' });
 
 const asCommonJs = {
   ...common,
@@ -211,28 +215,28 @@ await build({ ...asCommonJs, ...testing });
  * The adapters of bcache do the same, so that `instanceof` works for a cache and its errors.
  */
 function partsOnce({ onResolve, onLoad }) {
-  const files = { dcache: './server-on-demand.cjs', '#client': './client.cjs', bcache: './bcache.cjs' };
+  const files = { '#server': './server-on-demand.cjs', '#client': './client.cjs', '#bcache': './bcache.cjs' };
   const adapters = dirname(libraries['bcache-keyv']);
-  onResolve({ filter: /^\.\.\/(cache|errors|api\/namespace|rate-limit\/counters)\.js$/ }, ({ importer }) =>
-    dirname(importer) === adapters ? { path: files.bcache, external: true } : undefined,
+  onResolve({ filter: /^\.\.\/(cache|errors|api\/namespace|rate-limit\/counters)\.ts$/ }, ({ importer }) =>
+    dirname(importer) === adapters ? { path: files['#bcache'], external: true } : undefined,
   );
   // bcache exports only this class of #base. An adapter gets its own copy of the other exports that it uses.
-  onResolve({ filter: /^@dcache\/base$/ }, ({ path, importer }) =>
+  onResolve({ filter: /^#base$/ }, ({ path, importer }) =>
     dirname(importer) === adapters ? { path, namespace: 'adapter' } : undefined,
   );
   onLoad({ filter: /./, namespace: 'adapter' }, () => ({
-    contents: "export * from '#base'; export { ArgumentError } from 'bcache';",
+    contents: "export * from '#base'; export { ArgumentError } from '#bcache';",
     resolveDir: adapters,
   }));
-  onResolve({ filter: /^bcache$/, namespace: 'adapter' }, () => ({ path: files.bcache, external: true }));
-  onResolve({ filter: /^(dcache|@dcache\/client|bcache)$/ }, ({ path, importer }) =>
+  onResolve({ filter: /^#bcache$/, namespace: 'adapter' }, () => ({ path: files['#bcache'], external: true }));
+  onResolve({ filter: /^#(server|client|bcache)$/ }, ({ path, importer }) =>
     importer === libraries.index ? { path: files[path], external: true } : undefined,
   );
 }
 
 /** The index loads the server only when a program uses it, because most programs need only the client or the cache. */
 function serverOnDemand({ onResolve }) {
-  onResolve({ filter: /^dcache$/ }, ({ importer }) =>
+  onResolve({ filter: /^#server$/ }, ({ importer }) =>
     importer === libraries.index ? { path: './server-on-demand.js', external: true, sideEffects: false } : undefined,
   );
 }
@@ -246,35 +250,15 @@ writeFileSync(
     .replace(/^export const (\w+) =/gm, 'exports.$1 ='),
 );
 
-cpSync(built('server/page'), join(lib, 'page'), { recursive: true });
+cpSync(source('server/page/public'), join(lib, 'page'), { recursive: true });
 for (const folder of ['grpc-health-check/proto', '@grpc/reflection/build/proto'])
   cpSync(join(root, 'node_modules', folder), join(lib, 'proto'), { recursive: true });
 rmSync(join(lib, 'proto/sample'), { recursive: true });
-cpSync(built('lua/dist/lua.wasm'), join(lib, 'lua.wasm'));
+cpSync(source('lua/lua.wasm'), join(lib, 'lua.wasm'));
 
-const index = (name) => built(`${name}/dist/index.d.ts`);
-const { outside } = bundleTypes({
-  root,
-  packages: {
-    dcache: index('server'),
-    bcache: index('bcache'),
-    'dcache/embedding/application': built('server/dist/embedding/application.d.ts'),
-    '#grpc/client': built('grpc/dist/client/index.d.ts'),
-    '#redis/thread': built('redis/dist/thread.d.ts'),
-    '#protocol/commands': built('protocol/dist/commands.d.ts'),
-    ...Object.fromEntries(
-      ['backup', 'base', 'client', 'grpc', 'lua', 'mux', 'protocol', 'raft', 'redis', 'serf', 'state', 'store'].map(
-        (name) => [`@dcache/${name}`, index(name)],
-      ),
-    ),
-  },
-  entries: Object.fromEntries(Object.entries(libraries).map(([name, file]) => [name, file.replace(/\.js$/, '.d.ts')])),
-  target: join(lib, 'types'),
-});
-for (const name of outside)
-  if (!external.includes(name)) throw new Error(`the types import ${name}, which is not a dependency of the package`);
+await bundleTypes(libraries, external, join(lib, 'types'));
 
-const licenses = [...licensesOf(bundled), readFileSync(built('lua/dist/lua-licenses.txt'), 'utf8')];
+const licenses = [...licensesOf(bundled), readFileSync(source('lua/lua-licenses.txt'), 'utf8')];
 writeFileSync(last, licenses.sort().join(`\n${'-'.repeat(80)}\n\n`));
 
 console.log(`made ${basename(lib)}/`);

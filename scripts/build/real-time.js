@@ -2,7 +2,7 @@
 // fake timers neither stop the server nor see its timers.
 import { performance } from 'node:perf_hooks';
 import { runInNewContext } from 'node:vm';
-import { realMonotonicMs, realTimers } from '../../packages/base/dist/time/real-timers.js';
+import { realMonotonicMs, realTimers } from '../../src/base/time/real-timers.ts';
 
 const RealDate = runInNewContext('Date');
 const { timeOrigin } = performance;

@@ -4,7 +4,7 @@
 // Options: --dry-run creates no tag. --skip-tests is for a commit that has passed `npm run test:full`.
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { runNpm } from './run-npm.mjs';
 
@@ -79,10 +79,8 @@ function gitFaults() {
 
 /** Each pattern finds the places where a file names the version. */
 function versionFaults() {
-  const packages = readdirSync('packages').map((name) => `packages/${name}/package.json`);
   const ofImage = /\bdcache[:-](\d+\.\d+\.\d+(?:-[a-z]+\.\d+)?)/g;
   const places = [
-    ...packages.filter(existsSync).map((file) => [file, /"(?:version|@dcache\/\w+|dcache|bcache)": "(\d[^"]*)"/g]),
     ['package-lock.json', /"name": "dcache",\s+"version": "([^"]*)"/g],
     [`${chart}/Chart.yaml`, /^(?:version|appVersion): (.*)$/gm],
     ['docs/helm.md', /name: dcache\s+version: (.*)/g],

@@ -41,11 +41,11 @@ for (const [file, text] of texts)
         faults.push(`${file}:${at + 1} links to ${target}, but the page has no such heading`);
     }
 
-/** All files of the repository, to find the one that a document names by the end of its path. `src` can be left out. */
+/** All files of the repository, to find the one that a document names by the end of its path. */
 const known = execFileSync('git', ['ls-files', '--cached', '--others', '--exclude-standard'], { cwd: root })
   .toString()
   .split('\n')
-  .flatMap((file) => [`/${file}`, `/${file.replace('/src/', '/')}`]);
+  .map((file) => `/${file}`);
 for (const [file, text] of texts)
   for (const [at, line] of text
     .replace(/^```[\s\S]*?^```/gm, (block) => block.replaceAll(/.+/g, ''))
@@ -57,8 +57,8 @@ for (const [file, text] of texts)
 
 // Several packages have an `options.test.ts`, so the end of a path could match the wrong file. The guides must be unambiguous.
 for (const [, path] of texts.get('CONTRIBUTING.md').matchAll(/`([\w./-]+\.ts)`/g)) {
-  const matches = new Set(known.filter((one) => one.endsWith(`/${path}`)).map((one) => one.replace('/src/', '/')));
-  if (matches.size > 1) faults.push(`CONTRIBUTING.md names ${path}, which can mean several files; add its directory`);
+  const matches = known.filter((one) => one.endsWith(`/${path}`));
+  if (matches.length > 1) faults.push(`CONTRIBUTING.md names ${path}, which can mean several files; add its directory`);
 }
 
 for (const file of texts.keys()) {

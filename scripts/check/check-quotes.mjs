@@ -31,7 +31,7 @@ const others = [
 const files = execFileSync('git', ['ls-files', '--cached', '--others', '--exclude-standard'], { encoding: 'utf8' })
   .split('\n')
   .filter(existsSync);
-const isSource = (file) => /^packages\/(?!sim|testing)\w+\/src\//.test(file) && !file.endsWith('.test.ts');
+const isSource = (file) => /^src\/(?!sim|testing)\w+\/(?!test\/).*\.ts$/.test(file) && !file.endsWith('.test.ts');
 const isManual = (file) => /^(docs\/(?!design|development).*|(packages\/(bcache|client)\/)?README)\.md$/.test(file);
 const sources = files.filter(isSource).map(codeOf);
 for (const page of files.filter(isManual)) {

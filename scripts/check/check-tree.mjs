@@ -1,7 +1,7 @@
 // Checks rules that the linter does not cover: which package and directory may import which, no deep
 // imports, no test support among the sources, no Math.random in the pure cores, and no second copy of some rules. Prints
 // each line that breaks a rule, and exits with 1.
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { kindOf } from '../test/test-choice.mjs';
@@ -9,7 +9,7 @@ import { againstOrder, unorderedDirectories } from './import-order.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
 
-/** The arrows in ARCHITECTURE.md: package -> the workspace packages that it may import. */
+/** The arrows in ARCHITECTURE.md: package -> the packages that it may import. */
 const arrows = {
   base: [],
   testing: ['#base'],
@@ -24,15 +24,18 @@ const arrows = {
   backup: ['#base', '#protocol', '#state'],
   redis: ['#base', '#store', '#protocol', '#state', '#lua'],
   server: ['#base', '#raft', '#serf', '#store', '#mux', '#grpc', '#protocol', '#state', '#redis', '#backup'],
-  embedded: ['#base', '#raft', '#store', '#protocol', '#state', '#redis', '#backup', 'dcache'],
+  embedded: ['#base', '#raft', '#store', '#protocol', '#state', '#redis', '#backup', '#server'],
   client: ['#base', '#grpc', '#protocol', '#backup'],
   bcache: ['#base', '#serf'],
-  all: ['dcache', '#client', 'bcache'],
-  sim: ['#base', '#raft', '#store', '#grpc', '#state', '#protocol', 'bcache', 'dcache', '#client'],
+  all: ['#server', '#client', '#bcache'],
+  bin: ['#server', '#embedded', '#client'],
+  sim: ['#base', '#raft', '#store', '#grpc', '#state', '#protocol', '#bcache', '#server', '#client'],
 };
 /** Entry points other than the index, and the packages that may import each of them. */
 const entries = {
-  'dcache/simulation': ['sim'],
+  '#embedded/certificate': ['bin'],
+  '#embedded/run': ['bin'],
+  '#server/simulation': ['sim'],
   '#raft/testing': ['sim'],
   '#grpc/client': ['client'],
   '#client/simulation': ['sim'],
@@ -42,9 +45,9 @@ const entries = {
   '#base/text-file': ['server', 'embedded', 'client'],
   '#base/data-directory': ['raft', 'serf', 'backup', 'server', 'embedded', 'client'],
   '#redis/thread': ['server', 'embedded'],
-  'dcache/embedding/application': ['embedded'],
-  'dcache/embedding/command-line': ['embedded'],
-  'dcache/embedding/worker': ['embedded'],
+  '#server/embedding/application': ['embedded'],
+  '#server/embedding/command-line': ['embedded'],
+  '#server/embedding/worker': ['embedded'],
 };
 /** Entry points that only the tests of these packages may import. */
 const testEntries = {
@@ -111,33 +114,25 @@ const helpers = '#testing';
 const support = /(^|\/)(tests?|testing)\/|\.test\.(?!ts$)|\.helpers?\./;
 /** What would also affect the other fast tests, which run in the same process. */
 const affectsProcess = /^(test\.)?(before|after)(Each)?\(|^mock\.timers|syncBuiltinESMExports/;
-const ours = new Set([...Object.values(arrows).flat(), '#client', helpers]);
+/** Directories of a package that only its tests and its build use. */
+const unpublished = ['test', 'build'];
 const faults = [];
 
-/** Returns the folders in `src` that a package does not publish: "!dist/build" in `files` excludes src/build. */
-function unpublished({ files = [] }) {
-  return files.map((pattern) => /^!dist\/([\w-]+)$/.exec(pattern)?.[1]).filter((folder) => folder !== undefined);
-}
-
-for (const name of readdirSync(join(root, 'packages')))
-  if (arrows[name] === undefined && existsSync(join(root, 'packages', name, 'package.json')))
-    faults.push(`packages/${name} has no arrows: add them to ARCHITECTURE.md and scripts/check/check-tree.mjs`);
+for (const name of readdirSync(join(root, 'src')))
+  if (arrows[name] === undefined)
+    faults.push(`src/${name} has no arrows: add them to ARCHITECTURE.md and scripts/check/check-tree.mjs`);
 
 for (const [name, allowed] of Object.entries(arrows)) {
-  const source = join(root, 'packages', name, 'src');
-  if (!existsSync(source)) continue;
-  const manifest = JSON.parse(readFileSync(join(root, 'packages', name, 'package.json'), 'utf8'));
-  if (helpers in (manifest.dependencies ?? {}))
-    faults.push(`packages/${name}/package.json has ${helpers} among its dependencies: move it to the devDependencies`);
-  const forTests = unpublished(manifest);
+  const source = join(root, 'src', name);
   faults.push(...unorderedDirectories(name, source));
   for (const file of readdirSync(source, { recursive: true }).map(String)) {
     if (!file.endsWith('.ts')) continue;
     const path = join(source, file);
-    const isForTests = file.includes('.test.') || forTests.includes(file.split(sep)[0]);
+    const isForTests = file.includes('.test.') || unpublished.includes(file.split(sep)[0]);
+    const isHelper = file.startsWith(`test${sep}`);
     const place = relative(root, path);
-    if (support.test(file.replaceAll(sep, '/')))
-      faults.push(`${place} is test support: move it to packages/${name}/test, as CONTRIBUTING.md describes`);
+    if (!isHelper && support.test(file.replaceAll(sep, '/')))
+      faults.push(`${place} is test support: move it to src/${name}/test, as CONTRIBUTING.md describes`);
     if (/\.[^./\\]+\.test\.ts$/.test(file) && kindOf(file) === 'fast')
       faults.push(`${place} has an unknown suffix, and would run as a fast test: use one from CONTRIBUTING.md`);
     readFileSync(path, 'utf8')
@@ -146,21 +141,9 @@ for (const [name, allowed] of Object.entries(arrows)) {
         const from =
           /^\s*(?:import|export)\b.*\bfrom '([^']+)'|^} from '([^']+)'|(?:\bimport\(|^import )'([^']+)'/.exec(line);
         const target = from?.[1] ?? from?.[2] ?? from?.[3];
-        const isTestEntry = testEntries[target]?.includes(name);
-        if (!isForTests && (target?.startsWith('#') || isTestEntry))
-          faults.push(`${place}:${at + 1} imports ${target}: only tests may do that`);
-        if (target !== undefined && !target.startsWith('.')) {
-          const owner = target.startsWith('@') ? target.split('/').slice(0, 2).join('/') : target.split('/')[0];
-          if (ours.has(owner) && target !== owner && !entries[target]?.includes(name) && !isTestEntry)
-            faults.push(`${place}:${at + 1} imports ${target}: only a package's index may be imported`);
-          else if (owner === helpers) {
-            if (!isForTests) faults.push(`${place}:${at + 1} imports ${helpers}: only tests may do that`);
-          } else if (ours.has(owner) && !allowed.includes(owner))
-            faults.push(
-              `${place}:${at + 1} imports ${owner}: packages/${name} may import ${allowed.join(', ') || 'nothing'}`,
-            );
-        }
-        const against = target?.startsWith('.') && !isForTests && againstOrder(name, file, target);
+        const fault = target !== undefined && importFault(name, allowed, path, target, isForTests);
+        if (fault) faults.push(`${place}:${at + 1} imports ${target}: ${fault}`);
+        const against = target?.startsWith('.') && !isForTests && name !== 'bin' && againstOrder(name, file, target);
         if (against) faults.push(`${place}:${at + 1} imports ${target}: ${against}`);
         if (file.endsWith('.test.ts') && kindOf(file) === 'fast' && affectsProcess.test(line))
           faults.push(`${place}:${at + 1} would affect other fast tests: give the file the suffix .medium.test.ts`);
@@ -182,6 +165,22 @@ for (const [name, allowed] of Object.entries(arrows)) {
           faults.push(`${place}:${at + 1} uses Math.random: pass a source of randomness to the core instead`);
       });
   }
+}
+
+/** Says why a file of a package must not import `target`. Undefined if it may. */
+function importFault(name, allowed, path, target, isForTests) {
+  if (target.startsWith('.')) {
+    const [owner, directory] = relative(join(root, 'src'), join(path, '..', target)).split(sep);
+    // The executables import single files, so that each loads only what it needs.
+    if (owner !== name && name !== 'bin') return `import another package by its name, as in #${owner}`;
+    return directory === 'test' && !isForTests ? 'only tests may do that' : undefined;
+  }
+  if (!target.startsWith('#')) return undefined;
+  if (target === helpers || testEntries[target]?.includes(name))
+    return isForTests ? undefined : 'only tests may do that';
+  const [owner] = target.split('/');
+  if (target !== owner && !entries[target]?.includes(name)) return "only a package's index may be imported";
+  return allowed.includes(owner) ? undefined : `src/${name} may import ${allowed.join(', ') || 'nothing'}`;
 }
 
 for (const fault of faults) console.error(fault);

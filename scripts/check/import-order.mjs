@@ -3,8 +3,8 @@ import { readdirSync } from 'node:fs';
 import { posix, sep } from 'node:path';
 
 /**
- * For each package, its directories and some single files below `src`. Each may import only from those before it. A file belongs to the
- * longest entry that contains it. `.` stands for the other files directly in `src`, which come last unless it is listed.
+ * For each package, its directories and some single files. Each may import only from those before it. A file belongs to the
+ * longest entry that contains it. `.` stands for the other files directly in the package, which come last unless it is listed.
  */
 const orders = {
   base: '. host bytes time settings command-line clients values files',
@@ -35,7 +35,7 @@ function partOf(order, file) {
 /** Says why a file must not import a relative path. Undefined if it may. */
 export function againstOrder(name, file, target) {
   const importer = file.replaceAll(sep, '/');
-  const imported = posix.join(posix.dirname(importer), target).replace(/\.js$/, '.ts');
+  const imported = posix.join(posix.dirname(importer), target);
   if (importer.startsWith('core/') && !imported.startsWith('core/'))
     return 'a core is pure, and may import only its own files and #base';
   if (orders[name] === undefined || importer === 'index.ts' || importer === 'simulation.ts') return undefined;
@@ -50,9 +50,11 @@ export function unorderedDirectories(name, source) {
   if (orders[name] === undefined) return [];
   const order = orderOf(name);
   const files = readdirSync(source, { recursive: true }).map((file) => String(file).replaceAll(sep, '/'));
-  const unordered = files.filter((file) => /(?<!\.test)\.ts$/.test(file) && partOf(order, file) === undefined);
+  const unordered = files.filter(
+    (file) => /^(?!test\/).*(?<!\.test)\.ts$/.test(file) && partOf(order, file) === undefined,
+  );
   return [...new Set(unordered.map(posix.dirname))].map(
     (directory) =>
-      `packages/${name}/src/${directory} has no place in the order of imports: add it to scripts/check/import-order.mjs`,
+      `src/${name}/${directory} has no place in the order of imports: add it to scripts/check/import-order.mjs`,
   );
 }

@@ -60,25 +60,15 @@ export async function runInGuest(work, args, buildsImages) {
   return Number(status);
 }
 
-/**
- * The stand-in for the base image has all packages of both builds in npm's cache. It also has the output of the compiler, which
- * takes half an hour in the guest. There, the compiler only finds that it is up to date.
- */
+/** The stand-in for the base image has all packages of both builds in npm's cache. */
 function prepareStandIn(work, share) {
   const home = join(work, 'home');
   const registry = run('npm', ['config', 'get', 'registry'], work).trim();
   writeFiles(home, { '.npmrc': `offline=true\naudit=false\nupdate-notifier=false\nregistry=${registry}\n` });
-  writeFiles(share, { 'stand-in/Dockerfile': 'FROM base\nADD home.tar /root/\nADD compiled.tar /src/\n' });
+  writeFiles(share, { 'stand-in/Dockerfile': 'FROM base\nADD home.tar /root/\n' });
   for (const name of ['source', 'shop']) {
     run('npm', ['ci', '--ignore-scripts', '--no-audit', '--cache', join(home, '.npm')], join(share, name));
-    if (name === 'source') precompile(join(share, name));
     rmSync(join(share, name, 'node_modules'), { recursive: true });
   }
   run('tar', ['-C', home, '-cf', 'stand-in/home.tar', '.'], share);
-}
-
-function precompile(source) {
-  const [compile] = /npx tsc -b[\w /.]+/.exec(readFileSync(join(source, 'Dockerfile'), 'utf8'));
-  const pack = 'tar --remove-files -cf ../stand-in/compiled.tar packages/*/dist packages/*/test';
-  run('sh', ['-c', `${compile} && ${pack}`], source);
 }

@@ -20,7 +20,7 @@ const suites = {
 
 const [name, ...options] = process.argv.slice(2);
 if (Object.hasOwn(suites, name)) {
-  runNpm(`run --silent ${name === 'applications' ? 'prepare' : 'build'}`);
+  runNpm('run --silent prepare');
   const [file, ...flags] = name === 'platform' ? ['embedded', '--platform'] : [name];
   const script = fileURLToPath(new URL(`interop-${file}.mjs`, import.meta.url));
   process.exitCode = spawnSync(process.execPath, [script, ...flags, ...options], { stdio: 'inherit' }).status ?? 1;

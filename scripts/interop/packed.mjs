@@ -2,6 +2,7 @@
 // libraries are large, so they are not dependencies of the workspace.
 import { spawnSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { stripTypeScriptTypes } from 'node:module';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -13,11 +14,11 @@ const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
 /** Pins the libraries and their dependencies, so that a new release of one cannot fail an unrelated change. */
 const publishedBefore = '2026-12-27';
 
-const helperText = (name) => readFileSync(join(root, 'src/testing', name), 'utf8');
+const helperText = (name) => stripTypeScriptTypes(readFileSync(join(root, 'src/testing', name), 'utf8'));
 /** `freePort` of `#testing` for an installed folder, so that all tests share their reservations. */
 export const freePortFiles = {
-  'free-port.mjs': helperText('free-port.js').replace('./reserved-ports.js', './reserved-ports.mjs'),
-  'reserved-ports.mjs': helperText('reserved-ports.js'),
+  'free-port.mjs': helperText('free-port.ts').replace('./reserved-ports.ts', './reserved-ports.mjs'),
+  'reserved-ports.mjs': helperText('reserved-ports.ts'),
 };
 
 const kept = process.env.INTEROP_KEEP;

@@ -8,7 +8,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-const main = join(dirname(fileURLToPath(import.meta.url)), '../../test/dist/chaos/main.js');
+const main = join(dirname(fileURLToPath(import.meta.url)), '../../test/chaos/main.ts');
 const own = ['--user', '--map-root-user', '--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
 
 const needed = 'ip link add hub type bridge && ip link add one type veth peer name other && mount -t tmpfs none /mnt';

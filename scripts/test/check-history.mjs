@@ -9,11 +9,7 @@
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 
-const { judgeHistory, parseHistory } = await import('../../src/sim/checker/recorded.ts').catch((error) => {
-  if (error.code !== 'ERR_MODULE_NOT_FOUND') throw error;
-  console.error('not built: run npm run build');
-  process.exit(2);
-});
+import { judgeHistory, parseHistory } from '../../src/sim/checker/recorded.ts';
 
 const options = process.argv.slice(2).filter((arg) => arg.startsWith('--'));
 const files = process.argv.slice(2).filter((arg) => !arg.startsWith('--'));

@@ -4,14 +4,9 @@
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { differenceText, runScripts } from '../../src/raft/test/conformance/run.ts';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
-const built = join(root, 'packages', 'raft', 'test', 'dist', 'conformance', 'run.js');
-if (!existsSync(built)) {
-  console.error('src/raft is not built: run npm run build');
-  process.exit(2);
-}
-const { runScripts, differenceText } = await import(built);
 
 const given = process.argv[2] ?? process.env.CONFORMANCE_DIR;
 let folder = resolve(given ?? process.env.CONFORMANCE_DIR ?? join(root, 'conformance'));

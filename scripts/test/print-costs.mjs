@@ -10,7 +10,6 @@ const seconds = (value) => `${value.toFixed(0).padStart(5)} s`;
 console.log('== The most expensive test files');
 for (const { file, ms, cpuSeconds } of costs.slice(0, maxPrinted)) {
   // Files that share a process are imported by a temporary file, which is named after their group.
-  const name =
-    /.*\/((?:packages|test(?=\/dist\/(?:integration|install)))\/.*)/.exec(file)?.[1] ?? file.split('/').at(-1);
+  const name = /.*\/((?:src|test(?=\/(?:integration|install)))\/.*)/.exec(file)?.[1] ?? file.split('/').at(-1);
   console.log(`       ${seconds(ms / 1_000)} ${seconds(cpuSeconds)} of CPU time  ${name}`);
 }

@@ -23,28 +23,24 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 
-const {
+import {
   applicationEvents,
   countedEvents,
   driverMutations,
   episodes,
-  stories,
   lossFaults,
   mutations,
   pipelineRuns,
   Recording,
   renderPlayer,
   simulate,
+  simulateCapacity,
   simulateDeployment,
   simulateDriver,
-  simulateCapacity,
   simulateFailover,
   stallRuns,
-} = await import('../../src/sim/index.ts').catch((error) => {
-  if (error.code !== 'ERR_MODULE_NOT_FOUND') throw error;
-  console.error('not built: run npm run build');
-  process.exit(2);
-});
+  stories,
+} from '../../src/sim/index.ts';
 
 const usage =
   'usage: npm run sim -- [--seeds N] [--from S|random] [--trace DIR] [--print] [--driver [--size N] [--losses restarts|exodus] [--pipelines] [--stalls] [--options JSON]] [--deployments] [--backups [--episode NAME] [--case A=B,C=D]] [--capacity] [--mutation NAME] [--html FILE]\n' +

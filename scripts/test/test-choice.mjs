@@ -1,6 +1,6 @@
 // Finds the tests that an argument of `npm test` means.
 import { existsSync, readFileSync, statSync } from 'node:fs';
-import { basename, dirname, join, relative, resolve, sep } from 'node:path';
+import { dirname, resolve, sep } from 'node:path';
 
 const suffix = /(?:\.(medium|long|waiting|computing))?\.test\.ts$/;
 
@@ -16,11 +16,9 @@ export function kindOf(file) {
 export function testsFor(word, tests, bases) {
   const named = tests.filter(({ name }) => name === word || name.startsWith(word.replace(/\/?$/, '/')));
   if (named.length > 0) return { found: named };
-  const given = bases.map((base) => resolve(base, word)).find(existsSync);
-  if (given === undefined) return { found: [] };
-  const path = sourceOf(given, tests);
-  if (statSync(path, { throwIfNoEntry: false })?.isDirectory())
-    return { found: tests.filter(({ source }) => isBelow(source, path)) };
+  const path = bases.map((base) => resolve(base, word)).find(existsSync);
+  if (path === undefined) return { found: [] };
+  if (statSync(path).isDirectory()) return { found: tests.filter(({ source }) => isBelow(source, path)) };
   if (!path.endsWith('.ts')) return { found: [] };
   const own = tests.filter(({ source }) => source === path || source.replace(suffix, '.ts') === path);
   if (own.length > 0 || path.endsWith('.test.ts')) return { found: own };
@@ -28,8 +26,7 @@ export function testsFor(word, tests, bases) {
   const importing = tests.filter(({ source }) => imports(source, path));
   if (importing.length > 0)
     return { found: importing, why: `${word} has no test file; selected the tests that import it` };
-  const { source: top } = tests.find(({ suite }) => isBelow(path, suite.source))?.suite ?? {};
-  for (let folder = dirname(path); top !== undefined && isBelow(folder, top); folder = dirname(folder)) {
+  for (let folder = dirname(path); folder !== dirname(folder); folder = dirname(folder)) {
     const near = tests.filter(({ source, kind }) => ['fast', 'medium'].includes(kind) && dirname(source) === folder);
     if (near.length > 0) return { found: near, why: `${word} has no test file; selected the nearest tests` };
   }
@@ -40,19 +37,8 @@ function isBelow(path, folder) {
   return path === folder || path.startsWith(folder + sep);
 }
 
-/** The source of a built file or folder. Other paths stay as they are. */
-function sourceOf(path, tests) {
-  const suite = tests.find((test) => isBelow(path, test.suite.built))?.suite;
-  return suite ? join(suite.source, relative(suite.built, path)).replace(/\.js$/, '.ts') : path;
-}
-
-/** Whether a test imports a file directly: by a relative path, or as `#src/…` or `#test/…`. */
+/** Whether a test imports a file by its relative path. */
 function imports(test, path) {
-  const text = readFileSync(test, 'utf8');
-  if (!text.includes(`${basename(path, '.ts')}.js'`)) return false;
-  const home = /^.*[\\/]packages[\\/][^\\/]+/.exec(test)?.[0] ?? '';
-  return [...text.matchAll(/'([.#][^']*)\.js'/g)].some(
-    ([, name]) =>
-      (name.startsWith('#') ? join(home, `${name.slice(1)}.ts`) : resolve(dirname(test), `${name}.ts`)) === path,
-  );
+  const specifiers = readFileSync(test, 'utf8').matchAll(/'(\.[^']*\.ts)'/g);
+  return specifiers.some(([, name]) => resolve(dirname(test), name) === path);
 }

@@ -27,7 +27,7 @@ export const backupBugs = [
     case: { network: 'peers', expect: '1' },
     story: 'a cluster stops for the older one from which it has taken the backup',
     file: 'server/members/cluster-action.ts',
-    edits: [['if (backup)\n', 'if (backup && !findOlderCluster(cluster, view.others))\n']],
+    edits: [['if (backup) ', 'if (backup && !findOlderCluster(cluster, view.others)) ']],
   },
   {
     name: 'founder-joins-the-old-cluster',

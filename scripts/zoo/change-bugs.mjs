@@ -16,8 +16,8 @@ export const changeBugs = [
     file: 'server/watch/change-ring.ts',
     edits: [
       [
-        'isBefore(position, positionOf(change)))\n                return address;',
-        'isBefore(position, positionOf(change)))\n                return address === (this.#firstSegmentNumber + segmentIndex) * this.#segmentBytes ? next : address;',
+        'isBefore(position, positionOf(change))) return address;',
+        'isBefore(position, positionOf(change))) return address === (this.#firstSegmentNumber + segmentIndex) * this.#segmentBytes ? next : address;',
       ],
     ],
   },

@@ -18,7 +18,7 @@ export const commandBugs = [
     name: 'zero-times-infinity',
     story: 'the number 0x0p2000 is read as NaN',
     file: 'protocol/resp/double.ts',
-    edits: [['if (first === -1)\n        return 0;', 'if (first === -1)\n        return 0 * 2 ** power;']],
+    edits: [['if (first === -1) return 0;', 'if (first === -1) return 0 * 2 ** power;']],
   },
   {
     name: 'rank-fails-its-batch',
@@ -56,6 +56,6 @@ export const commandBugs = [
     name: 'copies-without-limit',
     story: 'a command that names one large value thousands of times takes gigabytes',
     file: 'redis/node/allowance.ts',
-    edits: [['    #enforceLimit(bytes) {', '    #enforceLimit(bytes) { return;']],
+    edits: [['#enforceLimit(bytes: number): void {', '#enforceLimit(bytes: number): void { return;']],
   },
 ];

@@ -61,7 +61,7 @@ export const failoverBugs = [
     episode: 'disk faults',
     case: { size: '3', fault: 'slow machine', extent: 'one', role: 'follower' },
     file: 'server/health/node-health.ts',
-    edits: [['new LagWatch(threshold);\n        this.#termLag', 'new LagWatch(9 * threshold);\n        this.#termLag']],
+    edits: [['new LagWatch(threshold);\n    this.#termLag', 'new LagWatch(9 * threshold);\n    this.#termLag']],
   },
   {
     name: 'unready-without-writes',
@@ -243,8 +243,8 @@ export const failoverBugs = [
     file: core,
     edits: [
       [
-        'function otherVoterOf(state) {',
-        'function otherVoterOf(state) { if (!state.isPromotable) return state.tracker.configuration.voters[0];',
+        'function otherVoterOf(state: RaftState): NodeId | undefined {',
+        'function otherVoterOf(state: RaftState): NodeId | undefined { if (!state.isPromotable) return state.tracker.configuration.voters[0];',
       ],
       ['state.storedVoteTerm === state.term', '!state.isPromotable || state.storedVoteTerm === state.term'],
       ['voters.includes(otherVoter)', 'state.isPromotable && voters.includes(otherVoter)'],

@@ -1,4 +1,4 @@
-// Bugs of the Raft core. The simulation of the core alone finds them. `file` is a built file below packages/. `edits`
+// Bugs of the Raft core. The simulation of the core alone finds them. `file` is a file below src/. `edits`
 // are pairs of a text that the file contains exactly once, and its replacement.
 
 /** Bugs that are described in publications about Raft implementations. */
@@ -42,7 +42,7 @@ const fromTheLiterature = [
     name: 'reads-before-its-term',
     story: 'a new leader answers reads before it has committed an entry in its term (thesis §6.4)',
     file: 'raft/core/read.ts',
-    edits: [['if (!hasCommittedInTerm(state))\n        state.waitingReads', 'if (false)\n        state.waitingReads']],
+    edits: [['if (!hasCommittedInTerm(state)) state.waitingReads', 'if (false) state.waitingReads']],
   },
 ];
 
@@ -72,7 +72,7 @@ export const raftBugs = [
     name: 'votes-twice',
     story: 'a node votes for several candidates in the same term',
     file: 'raft/core/election.ts',
-    edits: [['const canVote = state.vote === from ||', 'const canVote = true ||']],
+    edits: [['const canVote =', 'const canVote = true ||']],
   },
   {
     name: 'half-elects',
@@ -96,7 +96,7 @@ export const raftBugs = [
     name: 'new-members-elect-alone',
     story: 'in a joint configuration, a majority of the incoming voters alone elects',
     file: 'raft/core/quorum.ts',
-    edits: [['if (first === second)\n        return first;', 'return first;']],
+    edits: [['if (first === second) return first;', 'return first;']],
   },
   {
     name: 'heartbeat-commits-the-unknown',
@@ -120,7 +120,7 @@ export const raftBugs = [
     name: 'snapshot-forgets-the-members',
     story: 'a follower installs a snapshot without its members',
     file: 'raft/core/membership.ts',
-    edits: [['state.tracker = state.newTracker();\n    state.restoreMembers(confState);', '']],
+    edits: [['state.tracker = state.newTracker();\n  state.restoreMembers(confState);', '']],
   },
   {
     name: 'old-answers-confirm-reads',
@@ -216,12 +216,7 @@ export const raftBugs = [
     name: 'lost-appends-stay-lost',
     story: 'a leader does not send lost entries again, although the follower reports that they are missing',
     file: 'raft/core/progress.ts',
-    edits: [
-      [
-        'if (rejected <= this.matchIndex)\n                return false;',
-        'if (rejected > 0)\n                return false;',
-      ],
-    ],
+    edits: [['if (rejected <= this.matchIndex) return false;', 'if (rejected > 0) return false;']],
   },
   {
     name: 'applies-what-is-not-written',

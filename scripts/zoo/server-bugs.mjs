@@ -123,10 +123,7 @@ export const serverBugs = [
     story: 'at start, a node assumes that all data it reads is durable',
     file: 'raft/disk/segment-store.ts',
     edits: [
-      [
-        'await file.write(bytes.subarray(0, end.position + end.tornBytes), 0);\n            await syncFile(file, path);',
-        ';',
-      ],
+      ['await file.write(bytes.subarray(0, end.position + end.tornBytes), 0);\n      await syncFile(file, path);', ';'],
     ],
   },
   {
@@ -191,7 +188,7 @@ export const serverBugs = [
     name: 'retries-without-a-session',
     story: 'a write is sent to the next leader with a new stamp, and applied twice',
     file: 'server/group/router.ts',
-    edits: [['if (!mayBeApplied)\n            this.#releaseStamp(write);', 'this.#releaseStamp(write);']],
+    edits: [['if (!mayBeApplied) this.#releaseStamp(write);', 'this.#releaseStamp(write);']],
   },
   {
     name: 'lost-answer-means-nothing-done',
@@ -204,7 +201,7 @@ export const serverBugs = [
     story: 'a new leader stamps entries before it has applied those of its predecessor',
     file: 'server/log/group-commit.ts',
     isSlow: true,
-    edits: [['if (settled)\n                await settled;', 'settled?.catch(() => {});']],
+    edits: [['if (settled) await settled;', 'settled?.catch(() => {});']],
   },
   {
     name: 'ignores-watch',
@@ -226,7 +223,7 @@ export const serverBugs = [
     simulation: 'pipelines',
     edits: [
       ['this.#replies.hasError || this.#steps.holdsReplies', 'false'],
-      ['this.#failedPipeline.extend()', 'undefined'],
+      ['this.#failedPipeline!.extend()', 'undefined'],
     ],
   },
   {
@@ -325,7 +322,7 @@ export const serverBugs = [
     options: { size: 3, faults: ['slander'] },
     story: 'a member that gossip reports as failed is removed although it responds',
     file: 'server/members/reconcile.ts',
-    edits: [['if (!isSilent)\n        return undefined;\n    const downMs', 'const downMs']],
+    edits: [['if (!isSilent) return undefined;\n  const downMs', 'const downMs']],
   },
   {
     name: 'lets-strangers-in',

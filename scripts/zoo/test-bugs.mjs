@@ -44,20 +44,17 @@ const unitBugs = [
     file: 'raft/read/read-lease.ts',
     edits: [['if (applied < Math.min(this.#lastUncountedIndex, this.#options.core().lastIndex))', 'if (false)']],
   },
-].map((bug) => ({ test: bug.file.replace(/js$/, 'test.js'), ...bug }));
+].map((bug) => ({ test: bug.file.replace(/ts$/, 'test.ts'), ...bug }));
 
 export const testBugs = [...syncBugs, ...unitBugs, ...orderBugs, ...aheadTestBugs];
 
 const pathOf = (file) => fileURLToPath(new URL(`../../src/${file}`, import.meta.url));
 
-/** One message for each bug whose test is gone. It checks the sources, because the build keeps the output of renamed files. */
+/** One message for each bug whose test is gone. */
 export function missingTests() {
-  return testBugs.flatMap(({ name, test }) => {
-    const source = test.replace('/dist/', test.startsWith('../test/') ? '/' : '/src/').replace(/js$/, 'ts');
-    return existsSync(pathOf(source))
-      ? []
-      : `${name}: packages/${source} does not exist; set the field "test" of this bug`;
-  });
+  return testBugs.flatMap(({ name, test }) =>
+    existsSync(pathOf(test)) ? [] : `${name}: src/${test} does not exist; set the field "test" of this bug`,
+  );
 }
 
 /**

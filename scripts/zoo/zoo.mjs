@@ -1,5 +1,5 @@
 // Checks that the simulation finds known bugs: `npm run zoo`. Each bug is a change of a few lines. It is applied to a
-// copy of the built code, and the simulation runs with that copy until a check fails.
+// copy of the code, and the simulation runs with that copy until a check fails.
 //
 //   --seeds N     maximum number of seeds per bug (default 1000); a bug that needs more has escaped
 //   --only NAME   test only this bug; may be repeated
@@ -29,8 +29,7 @@ import { serfBugs } from './serf-bugs.mjs';
 import { serverBugs } from './server-bugs.mjs';
 import { huntWithTest, missingTests, testBugs } from './test-bugs.mjs';
 
-const packages = join(dirname(fileURLToPath(import.meta.url)), '../..', 'packages');
-const entry = join(packages, 'sim', 'dist', 'index.js');
+const sources = join(dirname(fileURLToPath(import.meta.url)), '../..', 'src');
 const bugs = [
   ...raftBugs,
   ...aheadBugs,
@@ -79,21 +78,21 @@ function readOptions() {
 /** Bundles the simulation into one file, with the changes of a bug if there is one. */
 async function bundle(outfile, { file, edits, also } = {}) {
   const changes = [{ file, edits }, also].filter((change) => change?.file !== undefined);
-  const paths = new Set(changes.map((change) => join(packages, change.file)));
+  const paths = new Set(changes.map((change) => join(sources, change.file)));
   const left = new Set(changes);
   const plant = {
     name: 'plant',
     setup({ onLoad, onResolve }) {
       // A bundle has no package.json, and a simulated node never loads these parts.
-      onLoad({ filter: /server\/dist\/version\.js$/ }, () => ({ contents: "export const version = '0.0.0';" }));
-      onResolve({ filter: /\/(grpc|http|rest-api|io-threads)\.js$|^prom-client$/ }, ({ kind }) =>
+      onLoad({ filter: /server\/version\.ts$/ }, () => ({ contents: "export const version = '0.0.0';" }));
+      onResolve({ filter: /\/(grpc|http|rest-api|io-threads)\.ts$|^prom-client$/ }, ({ kind }) =>
         kind === 'dynamic-import' ? { external: true } : undefined,
       );
-      onLoad({ filter: /dist\/.*\.js$/ }, ({ path }) => {
+      onLoad({ filter: /\.ts$/ }, ({ path }) => {
         if (!paths.has(path)) return undefined;
         let contents = readFileSync(path, 'utf8');
         for (const change of changes) {
-          if (join(packages, change.file) !== path) continue;
+          if (join(sources, change.file) !== path) continue;
           left.delete(change);
           for (const [from, to] of change.edits) {
             if (contents.split(from).length !== 2)
@@ -103,7 +102,7 @@ async function bundle(outfile, { file, edits, also } = {}) {
             contents = contents.replace(from, () => to);
           }
         }
-        return { contents };
+        return { contents, loader: 'ts' };
       });
     },
   };
@@ -125,7 +124,7 @@ async function bundle(outfile, { file, edits, also } = {}) {
 function search(file, { simulation, episode, case: choices, options }, from, seeds) {
   const story = JSON.stringify({ episode, case: choices, ...options });
   return new Promise((resolve) => {
-    const child = fork(join(packages, '..', 'scripts', 'zoo', 'search.mjs'), [file, simulation, from, seeds, story], {
+    const child = fork(join(sources, '..', 'scripts', 'zoo', 'search.mjs'), [file, simulation, from, seeds, story], {
       execArgv: ['--max-old-space-size=1024'],
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     });
@@ -167,7 +166,7 @@ function misfits() {
     ),
   );
   return all.filter(([, file, from]) => {
-    const path = join(packages, file);
+    const path = join(sources, file);
     return !existsSync(path) || !isQuotedOnce(readFileSync(path, 'utf8'), from);
   });
 }
@@ -220,7 +219,6 @@ async function hunt(bug, { seeds, quick: isQuick }, folder) {
 let options;
 try {
   options = readOptions();
-  if (!existsSync(entry)) throw new Error('not built: run npm run build');
   const faults = [
     ...misfits().map(([name, file, from]) => `${name}: ${file} must contain this text once, as whole words: ${from}`),
     ...missingTests(),
@@ -241,7 +239,7 @@ const folder = mkdtempSync(join(tmpdir(), 'dcache-zoo-'));
 const escaped = [];
 try {
   // The bundles load the module of Lua from their own folder.
-  copyFileSync(join(packages, 'lua', 'dist', 'lua.wasm'), join(folder, 'lua.wasm'));
+  copyFileSync(join(sources, 'lua', 'lua.wasm'), join(folder, 'lua.wasm'));
   await bundle(join(folder, 'none.mjs'));
   const waiting = [...chosen];
   const width = Math.max(...chosen.map(({ name }) => name.length));

@@ -12,15 +12,15 @@ function membersOf(source: string, union: string): string[] {
 }
 
 test('the manual lists every error code and reason, and every environment variable of the command line', () => {
-  const readme = textOf('../README.md');
-  const codes = membersOf('../src/errors/errors.ts', 'ClientErrorCode');
-  const reasons = membersOf('../src/errors/connect-fault.ts', 'ClientErrorReason');
+  const readme = textOf('../../packages/client/README.md');
+  const codes = membersOf('./errors/errors.ts', 'ClientErrorCode');
+  const reasons = membersOf('./errors/connect-fault.ts', 'ClientErrorReason');
   assert.ok(codes.length > 10 && reasons.length > 10);
-  const variables = [...textOf('../src/command-line/command-line.ts').matchAll(/\.env\('(\w+)'\)/g)].map(
+  const variables = [...textOf('./command-line/command-line.ts').matchAll(/\.env\('(\w+)'\)/g)].map(
     ([, name]) => name!,
   );
   assert.deepEqual(variables, ['DCACHE_CLIENT_ADDR', 'DCACHE_TOKEN']);
   for (const name of [...codes, ...reasons]) assert.ok(readme.includes(`\`${name}\``), name);
-  const commandLine = textOf('../../../docs/command-line.md');
+  const commandLine = textOf('../../docs/command-line.md');
   for (const name of variables) assert.ok(commandLine.includes(`\`${name}\``), name);
 });

@@ -23,7 +23,7 @@ const isOfRun = (id: string): boolean => flags.some(({ name }) => name === id) |
 
 /** The command line of the server, and checks of settings that only a server has. */
 const serverFiles =
-  /server\/src\/(cli|engine|solo|security|peers\/unproven|settings\/(table|command|effective|thread|config|options))/;
+  /src\/server\/(cli|engine|solo|security|peers\/unproven|settings\/(table|command|effective|thread|config|options))/;
 /** Only embedded nodes run this code. */
 const embeddedFiles = /\/embedded\/|api\/(client-tls|plain-clients)/;
 /** Messages mention these flags only if they have a value that no embedded node has. */
@@ -32,8 +32,8 @@ const serverModes =
 
 test('each setting that a message names exists at every entry point that shows the message', () => {
   const files = ['backup', 'protocol', 'redis', 'state', 'server', 'embedded']
-    .flatMap((name) => filesIn(`packages/${name}/src`))
-    .filter((file) => /(?<!\.test)\.ts$/.test(file));
+    .flatMap((name) => filesIn(`src/${name}`))
+    .filter((file) => /(?<!\.test)\.ts$/.test(file) && !file.includes('/test/'));
   const faults = files.flatMap((file) => {
     const code = read(file).replace(/^\s*(\/\/|\/?\*).*/gm, '');
     const named = matches(code, /settingName\('([^']+)'\)/g);

@@ -14,7 +14,6 @@ interface Story {
   }[];
 }
 
-// dist -> src/grpc -> the repository
 const folder = join(conformanceDirectory, 'hpack');
 const skip = noConformanceData;
 const encoders = skip === false ? readdirSync(folder, { withFileTypes: true }).filter((one) => one.isDirectory()) : [];

@@ -1,15 +1,12 @@
-import { join } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { fileURLToPath } from 'node:url';
 
 /**
- * `.ci/run` and `scripts/test.mjs` pack the workspace before many tests with processes. The programs in its `lib/` start in less than
- * half the time, and are those that users install.
+ * Tests with processes run the bundles that users install, which also start faster and need half the memory of the
+ * sources. `npm test` updates them. Before `node --test FILE`, run `npm run build`.
  */
-const packed = process.env['PACKED_WORKSPACE'];
-const program = (inLib: string, built: string): string =>
-  packed === undefined ? fileURLToPath(new URL(`../${built}`, import.meta.url)) : join(packed, 'lib', inLib);
+const bundle = (name: string): URL => new URL(`../../lib/${name}`, import.meta.url);
 
-export const dcacheBin: string = program('dcache-bin.js', 'server/bin/dcache.js');
-export const clientBin: string = program('dcache-client-bin.js', 'client/bin/dcache-client.js');
+export const dcacheBin: string = fileURLToPath(bundle('dcache-bin.js'));
+export const clientBin: string = fileURLToPath(bundle('dcache-client-bin.js'));
 /** The URL of the module `dcache/embedded`. */
-export const embeddedModule: string = pathToFileURL(program('embedded.js', 'embedded/index.ts')).href;
+export const embeddedModule: string = bundle('embedded.js').href;

@@ -1,4 +1,4 @@
-import { cpSync, mkdirSync, readdirSync, readlinkSync, symlinkSync } from 'node:fs';
+import { cpSync, readdirSync, symlinkSync } from 'node:fs';
 import { basename, join } from 'node:path';
 
 const left = ['.git', 'node_modules', '.before-pack'];
@@ -18,16 +18,5 @@ export function copyWorkspace(root: string, target: string): void {
       filter,
     });
   }
-  linkPackages(join(root, 'node_modules'), join(target, 'node_modules'));
-}
-
-/** Links all external packages. The links of the workspace itself are relative, so they lead into the copy. */
-function linkPackages(from: string, to: string): void {
-  mkdirSync(to);
-  for (const entry of readdirSync(from, { withFileTypes: true })) {
-    const [source, target] = [join(from, entry.name), join(to, entry.name)];
-    if (entry.isSymbolicLink()) symlinkSync(readlinkSync(source), target);
-    else if (entry.name === '@dcache') cpSync(source, target, { recursive: true, verbatimSymlinks: true });
-    else symlinkSync(source, target);
-  }
+  symlinkSync(join(root, 'node_modules'), join(target, 'node_modules'));
 }

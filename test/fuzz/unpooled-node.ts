@@ -4,14 +4,14 @@ import { register } from 'node:module';
 
 const hook = `export async function load(url, context, next) {
   const loaded = await next(url, context);
-  if (!url.endsWith('/buffer-pool.js')) return loaded;
+  if (!url.endsWith('/buffer-pool.ts')) return loaded;
   return { ...loaded, source: String(loaded.source).replace('lentArrays.add(bytes);', '') };
 }`;
 register(`data:text/javascript,${encodeURIComponent(hook)}`);
 delete process.env['OVERWRITE_REUSED_MEMORY'];
 
 const { isLent, lendBuffer } = await import('#base');
-assert.ok(!isLent(lendBuffer(100_000)), 'the hook no longer fits buffer-pool.js');
+assert.ok(!isLent(lendBuffer(100_000)), 'the hook no longer fits buffer-pool.ts');
 const { startRedis } = await import('#server/testing');
 process.send!((await startRedis()).port);
 process.on('disconnect', () => process.exit());

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 
-const lib = join(process.env['PACKED_WORKSPACE'] ?? fileURLToPath(new URL('../../', import.meta.url)), 'lib');
+const lib = fileURLToPath(new URL('../../lib', import.meta.url));
 const load = (name: string) => createRequire(import.meta.url)(join(lib, name));
 
 test('no CommonJS adapter has its own copy of a class of bcache, which would break instanceof', () => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 
@@ -17,7 +17,6 @@ function declaredIn(file: string): string[] {
   return [
     ...all(/^export (?:type )?\{([^}]*)\}/gm).flatMap((list) => list.match(/\w+(?=\s*(,|$))/g) ?? []),
     ...all(/^export (?:declare )?(?:abstract )?(?:function|class|const|interface|type) (\w+)/gm),
-    ...all(/^export \* from '(\..*)\.js'/gm).flatMap((path) => declaredIn(join(dirname(file), `${path}.d.ts`))),
   ];
 }
 
@@ -26,11 +25,10 @@ async function exportsOf(folder: string, name: string): Promise<[entry: string, 
   const found: [string, string[]][] = [];
   const { exports } = manifestOf(folder);
   for (const entry of Object.keys(exports)) {
-    const { types, default: code } = exports[entry].import ?? exports[entry];
+    const { types, import: code } = exports[entry];
     if (!types) continue;
     const values = Object.keys(await import(pathToFileURL(join(folder, code)).href));
-    const required =
-      exports[entry].require && createRequire(import.meta.url)(join(folder, exports[entry].require.default));
+    const required = exports[entry].require && createRequire(import.meta.url)(join(folder, exports[entry].require));
     for (const value of required ? values : []) assert.ok(value in required, `require of ${entry} lacks ${value}`);
     const onlyTypes = declaredIn(join(folder, types)).filter((one) => !values.includes(one));
     found.push([name + entry.slice(1), [...values, ...onlyTypes.map((one) => `${one}?`)]]);
@@ -39,7 +37,7 @@ async function exportsOf(folder: string, name: string): Promise<[entry: string, 
 }
 
 test('each entry point of the archive has the exports of its list', async () => {
-  const present = new Map(await exportsOf(process.env['PACKED_WORKSPACE'] ?? root, 'dcache'));
+  const present = new Map(await exportsOf(root, 'dcache'));
   const listed = new Map<string, string[]>();
   for (const block of readFileSync(listFile, 'utf8').split('\n\n')) {
     const [entry, ...names] = block.match(/\S+/g) ?? [];

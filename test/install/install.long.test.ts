@@ -1,7 +1,4 @@
-/**
- * Installs the packages in empty applications: the root package from its tarball and from git, and each workspace
- * package from its tarball.
- */
+/** Installs the package in empty applications, from its tarball and from git. */
 
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -32,8 +29,8 @@ before(async () => {
   app = await application(tarball);
 });
 
-async function npm(cwd: string, args: readonly string[], env: Record<string, string> = {}): Promise<string> {
-  const { code, stdout, stderr } = await run('npm', args, { cwd, env });
+async function npm(cwd: string, args: readonly string[]): Promise<string> {
+  const { code, stdout, stderr } = await run('npm', args, { cwd });
   assert.equal(code, 0, `npm ${args.join(' ')}: ${stderr.slice(-2_000)}`);
   return stdout;
 }
@@ -47,12 +44,15 @@ async function application(...packages: string[]): Promise<string> {
 }
 
 /** Runs a program in the folder of the application. */
-async function program(app: string, name: string, text: string): Promise<string> {
+async function program(app: string, name: string, text: string, ...flags: string[]): Promise<string> {
   await writeFile(join(app, name), text);
-  const { code, stdout, stderr } = await run(process.execPath, [name], { cwd: app });
+  const { code, stdout, stderr } = await run(process.execPath, [...flags, name], { cwd: app });
   assert.equal(code, 0, stderr.slice(-2_000));
   return stdout;
 }
+
+/** Makes `require` load the CommonJS build, as Jest does. */
+const asJest = '--no-require-module';
 
 /** Starts a node with the installed command, writes with the installed client, and reads over HTTP. */
 async function writesAndReads(app: string): Promise<void> {
@@ -101,7 +101,10 @@ test('the tarball contains both commands and the libraries, as ES modules and Co
   await writesAndReads(app);
   const names = '{ Client, createCache, Server }';
   assert.equal(await program(app, 'a.mjs', `import ${names} from 'dcache';${uses}`), 'v 1\n');
-  assert.equal(await program(app, 'a.cjs', `const ${names} = require('dcache'); (async () => {${uses}})();`), 'v 1\n');
+  assert.equal(
+    await program(app, 'a.cjs', `const ${names} = require('dcache'); (async () => {${uses}})();`, asJest),
+    'v 1\n',
+  );
   const [first, second] = [await freePort(), await freePort()];
   const member = (own: number, other: number, then: string): string => `
     import { createCache } from 'dcache/bcache';
@@ -125,11 +128,18 @@ test('the tarball contains both commands and the libraries, as ES modules and Co
   assert.equal(told, 'one\n', 'two processes are one cache');
 });
 
+test('import and require load the same classes from every entry point', async () => {
+  const text = `
+    const entries = Object.keys(require('dcache/package.json').exports).filter((entry) => entry !== './package.json');
+    Promise.all(entries.map(async (entry) => {
+      const [required, imported] = [require('dcache' + entry.slice(1)), await import('dcache' + entry.slice(1))];
+      return Object.keys(imported).every((name) => required[name] === imported[name]);
+    })).then((results) => console.log(results.length > 10, results.every(Boolean)));`;
+  assert.equal(await program(app, 'same.cjs', text), 'true true\n');
+});
+
 test('the tarball has nothing that makes npm or Yarn warn during its installation', async () => {
-  const { scripts, workspaces } = JSON.parse(
-    await readFile(join(app, 'node_modules', 'dcache', 'package.json'), 'utf8'),
-  );
-  assert.equal(workspaces, undefined);
+  const { scripts } = JSON.parse(await readFile(join(app, 'node_modules', 'dcache', 'package.json'), 'utf8'));
   for (const name of ['prepare', 'preinstall', 'install', 'postinstall']) assert.equal(scripts[name], undefined, name);
 });
 
@@ -253,9 +263,12 @@ test('the exports of the server behave like the originals, and load the server o
   const esm = text("import { Server } from 'dcache';", "const { Server: Other } = await import('dcache/server');");
   const cjs = text("const { Server } = require('dcache');", "const { Server: Other } = require('dcache/server');");
   assert.equal(await program(app, 'a.mjs', esm), 'true true true true\n');
-  assert.equal(await program(app, 'a.cjs', cjs), 'true true true true\n');
+  assert.equal(await program(app, 'a.cjs', cjs, asJest), 'true true true true\n');
   const loaded = "console.log(Object.keys(require.cache).some((path) => path.endsWith('server.cjs')));";
-  assert.equal(await program(app, 'b.cjs', `const { Client, createCache } = require('dcache'); ${loaded}`), 'false\n');
+  assert.equal(
+    await program(app, 'b.cjs', `const { Client, createCache } = require('dcache'); ${loaded}`, asJest),
+    'false\n',
+  );
 });
 
 test('the package can be installed from git, without a build step for the user', { skip: onlyInFullRun }, async () => {
@@ -263,46 +276,6 @@ test('the package can be installed from git, without a build step for the user',
   await writesAndReads(app);
   // npm does not run `prepack` for a package from git.
   await checkLinks(join(app, 'node_modules', 'dcache'));
-});
-
-test('each package of the workspace can be installed from its tarball alone', { skip: onlyInFullRun }, async () => {
-  // Packing renames folders, and other tests use the shared copy.
-  const copy = await mkdtemp(join(folder, 'workspace-'));
-  copyWorkspace(root, copy);
-  const manifests: { readonly name: string; readonly version: string; readonly private?: boolean }[] = [];
-  for (const name of await readdir(join(copy, 'packages')))
-    manifests.push(JSON.parse(await readFile(join(copy, 'packages', name, 'package.json'), 'utf8')));
-  const published = manifests.filter((manifest) => !manifest.private);
-  const packed = await mkdtemp(join(folder, 'packed-'));
-  const flags = published.map(({ name }) => `--workspace=${name}`);
-  await npm(copy, ['pack', '--pack-destination', packed, ...flags], { PACK_AS_BUILT: '1' });
-  for (const manifest of published) {
-    const file = `${manifest.name.replace('@', '').replace('/', '-')}-${manifest.version}.tgz`;
-    const app = await application(join(packed, file));
-    const installed = join(app, 'node_modules', manifest.name);
-    const files = (await readdir(installed, { recursive: true })).map(String);
-    assert.deepEqual(
-      files.filter((file) => /\.test\.|\.map$/.test(file)),
-      [],
-      manifest.name,
-    );
-    assert.ok(
-      files.includes('LICENSE') && files.includes('README.md') && files.includes('dist/index.d.ts'),
-      manifest.name,
-    );
-    assert.match(
-      await program(app, 'a.mjs', `console.log(Object.keys(await import('${manifest.name}')).length)`),
-      /^[1-9]/,
-    );
-    await checkLinks(installed);
-    const { code, stdout } = await run(join(root, 'node_modules', '.bin', 'publint'), [
-      '--strict',
-      '--pack',
-      'false',
-      installed,
-    ]);
-    assert.equal(code, 0, stdout);
-  }
 });
 
 test('a file that was deleted since the last packing is not packed again', { skip: onlyInFullRun }, async () => {

@@ -31,7 +31,7 @@ test('the release command refuses an inconsistent commit', {
   const { version } = JSON.parse(readFileSync(join(cwd, 'package.json'), 'utf8'));
   const release = () => run(process.execPath, ['scripts/build/release.mjs', '--skip-tests'], { cwd });
 
-  const files = ['CHANGELOG.md', 'deploy/helm/dcache/Chart.yaml', 'packages/raft/package.json'];
+  const files = ['CHANGELOG.md', 'deploy/helm/dcache/Chart.yaml', 'package-lock.json'];
   for (const file of files)
     writeFileSync(join(cwd, file), readFileSync(join(cwd, file), 'utf8').replace(version, '9.9.9'));
   const refused = await release();
@@ -40,7 +40,7 @@ test('the release command refuses an inconsistent commit', {
     /uncommitted changes/,
     /CHANGELOG.md must begin/,
     /Chart.yaml has version 9.9.9/,
-    /raft.package.json has version/,
+    /package-lock.json has version/,
   ])
     assert.match(refused.stderr, fault);
   assert.equal(output('git', 'tag'), '');

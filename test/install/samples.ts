@@ -34,7 +34,7 @@ async function samplesOf(...languages: readonly string[]): Promise<readonly Samp
   for (const page of [
     'README.md',
     ...docs,
-    ...['bcache', 'client', 'server'].map((name) => `packages/${name}/README.md`),
+    ...['packages/bcache', 'packages/client', 'src/server'].map((name) => `${name}/README.md`),
   ])
     for (const [, language = '', code = ''] of (await readFile(join(root, page), 'utf8')).matchAll(
       /^```(\w+)\n([\s\S]*?)^```/gm,

@@ -20,9 +20,9 @@ function npmTest(args: readonly string[], folder = ''): { status: number | null;
 const listed = (word: string, folder?: string): string[] =>
   npmTest([word, '--list'], folder).text.match(/^\S+\.test\.ts$/gm) ?? [];
 
-test('a source, its test and their built files choose the same test, wherever the path begins', () => {
+test('a source and its test choose the same test, wherever the path begins', () => {
   const expected = ['src/testing/until.medium.test.ts'];
-  for (const word of ['src/until.ts', 'src/until.medium.test.ts', 'dist/until.medium.test.js'])
+  for (const word of ['until.ts', 'until.medium.test.ts'])
     assert.deepEqual(listed(`src/testing/${word}`), expected, word);
   assert.deepEqual(listed(join(root, 'src/testing/until.ts')), expected);
   assert.deepEqual(listed('./until.ts', 'src/testing'), expected);
@@ -41,7 +41,7 @@ test('the steps of the gate have each file once, and the fast tests cover every 
     [...fast, ...['medium', 'computing', 'processes'].flatMap((step) => listed(step))].sort(),
     all.sort(),
   );
-  const packagesOf = (files: string[]) => new Set(files.flatMap((file) => /^packages\/\w+/.exec(file) ?? []));
+  const packagesOf = (files: string[]) => new Set(files.flatMap((file) => /^src\/\w+/.exec(file) ?? []));
   assert.deepEqual(packagesOf(fast), packagesOf(all));
   assert.ok(fast.includes('test/integration/smoke.test.ts'));
 });
@@ -57,7 +57,7 @@ test('a path without tests is an error', () => {
 test('the chosen tests run, and the slowest files are named', () => {
   const { status, text } = npmTest(['src/testing/until.ts', 'src/testing/turn.ts']);
   assert.equal(status, 0, text);
-  assert.match(text, /Slowest files:\n(\s+\d+\.\d s {2}packages\/testing\/dist\/(until\.medium|turn)\.test\.js\n){2}/);
+  assert.match(text, /Slowest files:\n(\s+\d+\.\d s {2}src\/testing\/(until\.medium|turn)\.test\.ts\n){2}/);
 });
 
 test('coverage counts the files that no test has loaded', () => {

@@ -41,7 +41,7 @@ const phrases: Record<string, Record<string, string[]>> = {
 for (const [dependent, files] of Object.entries(phrases))
   test(`the phrases that ${dependent} are unchanged`, () => {
     const missing = Object.entries(files).flatMap(([file, expected]) => {
-      const source = readFileSync(new URL(`../../src/${file.replace('/', '/src/')}.ts`, import.meta.url), 'utf8');
+      const source = readFileSync(new URL(`../../src/${file}.ts`, import.meta.url), 'utf8');
       const code = source.replace(/^ *(\/\/|\/?\*).*/gm, '').replace(/['"`]/g, '^');
       return expected.filter((phrase) => !code.includes(phrase)).map((phrase) => `${file}: ${phrase}`);
     });

@@ -8,7 +8,7 @@ test('the edge runtime gets handlers that import nothing', async () => {
     '--conditions=edge-light',
     '--input-type=module',
     '-e',
-    "console.log(import.meta.resolve('bcache/next'))",
+    "console.log(import.meta.resolve('dcache/bcache/next'))",
   ];
   const url = execFileSync(process.execPath, args, { encoding: 'utf8' }).trim();
   assert.doesNotMatch(readFileSync(new URL(url), 'utf8'), /^(import|export .* from) /m);

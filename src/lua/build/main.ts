@@ -1,4 +1,4 @@
-// Writes dist/lua.wasm and the licences of its parts. `npm run build` runs this after the compiler.
+// Writes src/lua/lua.wasm and the licences of its parts. `npm ci` runs this.
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { patch } from './patch.ts';

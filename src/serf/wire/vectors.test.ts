@@ -29,7 +29,6 @@ interface Vector {
   readonly rest_hex?: string;
 }
 
-// dist/wire -> src/serf -> the repository
 const folder = conformanceDirectory;
 const file = join(folder, 'serf', 'vectors.json');
 const skip = noConformanceData || (!existsSync(file) && 'CONFORMANCE_DIR has no captured messages of Serf');

@@ -34,20 +34,17 @@ function assertNone(modules: readonly string[], unneeded: RegExp): void {
 }
 
 test('the help is printed without loading the server', async () => {
-  assertNone(
-    await modulesOf('--help'),
-    /@grpc|protobuf|prom-client|pino|\/(raft|serf|grpc|mux)\/dist\/|\/dist\/server\.js/,
-  );
+  assertNone(await modulesOf('--help'), /@grpc|protobuf|prom-client|pino|\/src\/(raft|serf|grpc|mux|server\/node)\//);
 });
 
 test('a node that only serves HTTP loads neither gRPC, RESP nor the library for metrics', async () => {
   const modules = await modulesOf('--http', '--bootstrap', '--id', 'n1', '--addr', '127.0.0.1:0', '--rpc-port', '0');
-  assert.ok(modules.some((path) => path.endsWith('/api/http/http.js')));
-  assertNone(modules, /@grpc|protobuf|prom-client|\/(grpc|redis|lua)\/dist\/|server\/dist\/(api\/grpc|engine|io)\//);
+  assert.ok(modules.some((path) => path.endsWith('/api/http/http.ts')));
+  assertNone(modules, /@grpc|protobuf|prom-client|\/src\/(grpc|redis|lua)\/|src\/server\/(api\/grpc|engine|io)\//);
 });
 
 test('no module is loaded twice, by different paths', async () => {
   const modules = await modulesOf('--grpc', '--bootstrap', '--id', 'n1', '--addr', '127.0.0.1:0', '--rpc-port', '0');
-  assert.ok(modules.some((path) => path.endsWith('/api/grpc/grpc.js')));
+  assert.ok(modules.some((path) => path.endsWith('/api/grpc/grpc.ts')));
   assert.deepEqual(await Promise.all(modules.map((path) => realpath(path))), modules);
 });

@@ -26,14 +26,14 @@ export async function bcacheWith(
 ): Promise<Bcache> {
   const replaced: string[] = [];
   const setup = (plugin: PluginBuild): void =>
-    plugin.onLoad({ filter: /bcache.dist.*\.js$/ }, ({ path }) => {
+    plugin.onLoad({ filter: /src.bcache.*\.ts$/ }, ({ path }) => {
       let contents = readFileSync(path, 'utf8');
       for (const [code, replacement] of changes)
         contents = contents.replaceAll(code, () => {
           replaced.push(code);
           return replacement;
         });
-      return { contents };
+      return { contents, loader: 'ts' };
     });
   const entryPoints = [fileURLToPath(import.meta.resolve('#bcache'))];
   const variant = await importBundle(() => ({ entryPoints, plugins: [{ name: 'replace', setup }] }));

@@ -8,7 +8,7 @@ import { redisBus } from '#bcache/redis';
 import { eventually, until } from '#testing';
 import { http, Node } from '../support/harness.ts';
 
-const helper = (name: string) => import(new URL(`../test/dist/${name}.js`, import.meta.resolve('#bcache')).href);
+const helper = (name: string) => import(new URL(`test/${name}.ts`, import.meta.resolve('#bcache')).href);
 const { testBus } = await helper('bus-suite');
 const { RedisServer, skipRedis } = await helper('redis');
 

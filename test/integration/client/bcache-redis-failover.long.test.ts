@@ -12,7 +12,7 @@ import { type Cache, createCache } from '#bcache';
 import { type RedisBusClient, redisBus } from '#bcache/redis';
 import { eventually, freePort, onlyInFullRun, temporaryDirectory } from '#testing';
 
-const { skipRedis } = await import(new URL('../test/dist/redis.js', import.meta.resolve('#bcache')).href);
+const { skipRedis } = await import(new URL('test/redis.ts', import.meta.resolve('#bcache')).href);
 const directory = temporaryDirectory('bcache-failover-');
 const host = '127.0.0.1';
 const ignore = (): void => {};

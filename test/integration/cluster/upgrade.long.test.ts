@@ -633,7 +633,7 @@ test('read leases stay safe with the released version as leader, follower or hol
 }, async () => {
   const packages = new URL('../..', pathToFileURL((await builtRelease()).server));
   // The gossip agents of both versions share one simulated network, so they must have the same class.
-  const pool = new URL('platform/pool.js', import.meta.resolve('#sim'));
+  const pool = new URL('platform/pool.ts', import.meta.resolve('#sim'));
   writeFileSync(new URL('sim/dist/platform/pool.js', packages), `export * from '${pool.href}';`);
   const files = [
     'raft/dist/index.js',

@@ -114,11 +114,11 @@ test('the health check of the image detects whether the server responds', async 
       await eventually('the flags of the node count', async () => (await check(unused, ...flags)) === 0);
       // A copy without any other module of the server.
       const copy = temporaryDirectory('dcache-check-');
-      for (const file of ['package.json', 'bin/healthcheck.js', 'dist/observe/liveness.js'])
-        cpSync(join(root, 'src/server', file), join(copy, file));
+      for (const file of ['package.json', 'src/bin/healthcheck.ts', 'src/server/observe/liveness.ts'])
+        cpSync(join(root, file), join(copy, file));
       writeFileSync(join(copy, 'dcache.toml'), `# rpc-port = ${unused}\nrpc-port = ${port}\n`);
       for (const args of [flags, ['--conf', join(copy, 'dcache.toml')]]) {
-        const { code, stderr } = await run(process.execPath, [join(copy, 'bin/healthcheck.js'), ...args]);
+        const { code, stderr } = await run(process.execPath, [join(copy, 'src/bin/healthcheck.ts'), ...args]);
         assert.equal(code, 0, stderr);
       }
       assert.equal(await check(unused, protocol), 1, 'nobody there');

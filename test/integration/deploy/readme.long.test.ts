@@ -12,11 +12,7 @@ test('the bcache example in the README runs without a warning', async () => {
   assert.ok(example.includes('12345-12360'));
   const port = await freePort({ count: 2 });
   const file = fileURLToPath(new URL(`./readme-bcache-${process.pid}.mjs`, import.meta.url));
-  await writeFile(
-    file,
-    // In the workspace, the module has another name.
-    example.replace("'dcache/bcache'", "'bcache'").replace('12345-12360', `${port}-${port + 1}`),
-  );
+  await writeFile(file, example.replace('12345-12360', `${port}-${port + 1}`));
   try {
     const { code, stdout, stderr } = await run(process.execPath, [file]);
     assert.equal(stderr, '');

@@ -42,7 +42,7 @@ async function runWithEngine(name: string): Promise<number> {
         '--test-reporter=tap',
         // Ends a test that would wait forever.
         '--test-timeout=120000',
-        join(here, '..', `${name}.test.js`),
+        join(here, '..', `${name}.test.ts`),
       ],
       {
         env: { ...process.env, DCACHE_TEST_ENGINE: engine.url, NODE_TEST_CONTEXT: undefined },

@@ -34,7 +34,8 @@ function accessesOf(t: TestContext, { rpcPort }: Node): readonly Access[] {
   t.after(() => client.close());
   const url = `http://127.0.0.1:${rpcPort}/`;
   const http: Access = {
-    set: async (key, body) => assert.ok((await fetch(url + key, { method: 'PUT', body })).ok),
+    set: async (key, body) =>
+      assert.ok((await fetch(url + key, { method: 'PUT', body: body as Buffer<ArrayBuffer> })).ok),
     get: async (key) => new Uint8Array(await (await fetch(url + key)).arrayBuffer()),
   };
   return [{ set: (key, value) => redis.set(key, value), get: (key) => redis.getBuffer(key) }, client, http];

@@ -163,7 +163,7 @@ describe('beside a real Redis', { skip: whyNoRedis() }, () => {
 
   /** Adds the version and the checksum, so that only the reader of the value can find a fault. */
   const sealed = async (body: Buffer): Promise<Buffer> => {
-    const { crc64 } = await import('../../../../packages/protocol/dist/rdb/crc64.js' as string);
+    const { crc64 } = await import('../../../src/protocol/rdb/crc64.ts');
     const sum = Buffer.alloc(8);
     sum.writeBigUInt64LE(crc64(body));
     return Buffer.concat([body, sum]);
