@@ -408,6 +408,7 @@ export class NodeBackup implements RespBackup {
         lease: leaseState,
         isStoreFailing: tasks.errors.has('handover') || tasks.errors.has('restore'),
         hasHandedOver: uploader.head?.isReleased === true,
+        isSealed: this.#handover.isSealed,
       });
     };
     return new AvailabilityMonitor(this.#context, this.#access, compute, (next) => options.onAvailability?.(next));

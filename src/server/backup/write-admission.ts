@@ -70,8 +70,7 @@ export class WriteAdmission {
   #rejectionReason(): string | undefined {
     const { lease, settings } = this.#context;
     // Check this here too, because writes forwarded by followers bypass this node's request gate.
-    if (this.#parts.handover.isSealed || this.#parts.failover.isStandby)
-      return 'this cluster is handing over its data to a new cluster, and no longer accepts writes';
+    if (this.#parts.handover.isSealed || this.#parts.failover.isStandby) return reasons.handingOver;
     if (lease.checkExpired()) return reasons.leaseExpired;
     const maxMs = settings.backupMaxAgeMs;
     // 0 disables the limit.

@@ -1,3 +1,4 @@
+import { utf8 } from '#base';
 import { LeaseView } from '#server/simulation';
 import { Violation } from '../violation.ts';
 import { type Instance, type InstanceOptions, takeoverMs } from './instance.ts';
@@ -43,7 +44,13 @@ export const ordinary: Readonly<Record<string, Episode>> = {
     return 'nothing';
   },
   async 'second instance'(site) {
-    await deploy(site);
+    const old = site.serving;
+    const next = await deploy(site);
+    for (const { id, node, history } of old) {
+      if (history === next.history) continue;
+      const read = await node!.group.requests.readMany([utf8('any')]).catch(() => undefined);
+      if (read) throw new Violation('two-clusters', `${id} serves reads after it has handed over the backup`);
+    }
     await linger(site);
     return 'nothing';
   },

@@ -23,6 +23,7 @@ const sites: Readonly<Record<string, Case>> = {
   'one of two killed': { network: 'peers', expect: '2' },
   'takeover at a minority': { network: 'peers', expect: '3' },
   'backup ahead of a disk': { disk: 'true' },
+  'outdated disk': { disk: 'true' },
   'copied folder': { disk: 'true', network: 'none' },
   'disk behind its backup': { disk: 'true', network: 'none' },
   'partition heals during an outage': { maxAgeMs: '0' },
@@ -90,6 +91,8 @@ test('one fault at a busy instance keeps the promises', async () => {
 const alwaysEnumerated = [
   'interrupted change',
   'race for the vote',
+  'outdated disk',
+  'second instance',
   'isolated voter',
   'isolated majority',
   'deleted objects',

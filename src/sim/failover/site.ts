@@ -49,6 +49,8 @@ export class Site implements World {
   readonly #leaders = new Leaders((check, message) => this.fail(check, message));
   readonly #connections = new Map<string, Connections>();
   readonly #aliases = new Map<string, string>();
+  /** The histories that had released the backup when they were replaced. */
+  readonly #handedOver = new Set<string | undefined>();
   #lastId = 0;
   #writes = 0;
 
@@ -136,11 +138,18 @@ export class Site implements World {
 
   written(instance: Pick<Instance, 'id' | 'history'>, name: string): void {
     if (name.startsWith('log/')) this.note(`${instance.id} adds ${name}`);
+    const { writer } = this.ledger;
+    const hasReleased = ({ history, node }: Instance): boolean =>
+      history === writer &&
+      node?.localNode.log !== undefined &&
+      node.backup?.failover.facts().last?.isReleased === true;
+    const isClaim = name.startsWith('log/') && instance.history !== writer;
+    if (isClaim && writer !== undefined && this.instances.some(hasReleased)) this.#handedOver.add(writer);
     this.ledger.written(instance, name);
   }
 
   mayBeStale({ history }: Instance): boolean {
-    return history !== this.ledger.writer && history !== this.ledger.leased;
+    return history !== this.ledger.writer && history !== this.ledger.leased && !this.#handedOver.has(history);
   }
 
   founded({ id, node, process }: Instance): void {

@@ -41,6 +41,32 @@ export const voteEpisodes: Readonly<Record<string, Episode>> = {
     await site.sleep(apartMs);
     return 'nothing';
   },
+  /** One of two instances crashes, and the other continues alone and then crashes too. The outdated disk returns first. */
+  async 'outdated disk'(site) {
+    if (!site.isDurable) return undefined;
+    const [outdated, newer] = (await scaleTo(site, 2)) as [Instance, Instance];
+    const wasKilled = site.choose('wasKilled', [true, false]);
+    if (wasKilled) outdated.kill();
+    else site.move([outdated], site.newId());
+    // Only the record of the vote exists, or later records too.
+    const isVoteLast = site.choose('isVoteLast', [true, false]);
+    outdated.reach = 'down';
+    await site.until('it continues alone', apartMs, () => newer.node!.group.log.status().confState.voters.length === 1);
+    if (!isVoteLast) await site.sleep(apartMs);
+    newer.reach = 'down';
+    await site.write(newer);
+    newer.kill();
+    for (const one of [outdated, newer]) one.reach = 'good';
+    site.move([outdated], 0);
+    if (wasKilled) outdated.start();
+    await site.sleep(50_000);
+    if (site.choose('isNewerGone', [false, true])) {
+      await site.until('the outdated disk resumes', 25_000, () => outdated.isReady);
+      return 'tail';
+    }
+    newer.start();
+    return 'nothing';
+  },
   /** Both ask at about the same time. The winner loses the object store, so its vote stays the last record. */
   async 'race for the vote'(site) {
     const all = await scaleTo(site, 2);

@@ -25,7 +25,7 @@ import {
 } from '../policy/failover-state.ts';
 import { startupCheckTimeoutMs } from '../start/disk-check.ts';
 import { startFromBackup } from '../start/restore.ts';
-import { cannotJoinWarning, missingVolumeWarning } from '../start/start-advice.ts';
+import { cannotJoinWarning, missingVolumeWarning, newerDiskWarning } from '../start/start-advice.ts';
 import { hasPlacementChanged } from '../upload/upload-plan.ts';
 import { ForeignBackupError } from '../upload/uploader.ts';
 import type { Handover } from './handover.ts';
@@ -60,6 +60,8 @@ export class FailoverController {
   #state: FailoverState;
   /** True until this process has served clients. Only such a process may request a handover. */
   #isNewProcess: boolean;
+  /** Whether this process has started with the data of an earlier process. Set by `open`. */
+  #hasStartedWithData = false;
   #isStopping = false;
   /** The number of pending `permitFailover` calls. */
   #waitingOperatorCount = 0;
@@ -96,7 +98,7 @@ export class FailoverController {
 
   /** Collects the current inputs of the failover policy, without accessing the object store. */
   facts(): FailoverFacts {
-    const { chain, uploader, node, group, localNode, settings, timing, clock } = this.#context;
+    const { chain, uploader, node, group, localNode, hosts, settings, timing, clock } = this.#context;
     const { raftId, hasHistory } = localNode.openLog;
     const voters = group.status()?.confState.voters ?? [];
     const nonVoterRole = group.isMember ? 'learner' : 'none';
@@ -123,7 +125,9 @@ export class FailoverController {
       isUnadmitted: this.#options.restart !== undefined && !hasHistory,
       isPermitted: this.#waitingOperatorCount > 0,
       logRank: this.#state.name === 'member' ? this.#logRank : 'unknown',
-      lacksVolume: chain.head !== undefined && this.#context.hosts.lacksVolumeOf(chain.head),
+      lacksVolume: chain.head !== undefined && hosts.lacksVolumeOf(chain.head),
+      isDiskOutdated:
+        chain.head !== undefined && hosts.isOutdatedBy(chain.head, this.#isNewProcess && this.#hasStartedWithData),
     };
   }
 
@@ -134,6 +138,7 @@ export class FailoverController {
   open(): void {
     const { localNode, node, chain, hosts, tasks } = this.#context;
     if (chain.head && chain.head.cluster === node.cluster()) hosts.isNetworkProven ||= hasNetwork(chain.head);
+    this.#hasStartedWithData = this.#options.restart?.hasStartedWithData ?? localNode.openLog.hasHistory;
     this.#state = finishReading(this.#state, localNode.discovery !== undefined && node.cluster() === undefined);
     const intervalMs = (): number => this.#pollIntervalMs();
     void tasks.repeat('handover', intervalMs, () => this.#poll());
@@ -360,7 +365,7 @@ export class FailoverController {
     if (localNode.action().kind !== 'probe') tasks.wake('handover');
   }
 
-  /** Periodically logs why a new process can neither join nor replace the writer. */
+  /** Periodically logs why this node can neither join nor replace the writer. */
   #reportObstacle(): void {
     const { chain, localNode, logger } = this.#context;
     const facts = this.facts();
@@ -370,12 +375,12 @@ export class FailoverController {
     if (facts.nowMs - lastWarningAtMs < logRepeatIntervalMs) return;
     this.#lastWarningAtMs.set(obstacle, facts.nowMs);
     const fault = facts.seesWriter ? undefined : (localNode.discovery?.fault ?? { text: 'no response' });
-    logger.warn(
-      {},
-      obstacle === 'volume'
-        ? missingVolumeWarning(chain.archive.url, chain.head!)
-        : cannotJoinWarning(chain.head!, fault),
-    );
+    if (obstacle === 'network') logger.warn({}, cannotJoinWarning(chain.head!, fault));
+    else
+      logger.warn(
+        {},
+        (obstacle === 'volume' ? missingVolumeWarning : newerDiskWarning)(chain.archive.url, chain.head!),
+      );
   }
 
   /** Uploads the applied writes that the backup lacks, unless this node is a standby. */
@@ -443,7 +448,13 @@ export class FailoverController {
     assert(this.#context.group.requests.state !== 'open', 'a node must stop serving before it is replaced');
     this.#context.tasks.stop();
     const { isNetworkProven } = this.#context.hosts;
-    this.#options.onRestart({ state, isSaved, isNetworkProven, isNewProcess: this.#isNewProcess });
+    this.#options.onRestart({
+      state,
+      isSaved,
+      isNetworkProven,
+      isNewProcess: this.#isNewProcess,
+      hasStartedWithData: this.#hasStartedWithData,
+    });
   }
 
   #enterState(state: FailoverState): void {

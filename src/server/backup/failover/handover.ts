@@ -15,7 +15,7 @@ const abandonAfterTimeouts = 3;
  * entry, so it also binds a new leader. The states are:
  *
  * 1. Open: the cluster accepts writes, until `release` is called.
- * 2. Sealing: this leader has proposed the seal and rejects writes. Earlier writes are still acknowledged.
+ * 2. Sealing: this leader has proposed the seal and rejects requests. Earlier writes are still acknowledged.
  * 3. Sealed: the seal is applied, so the state has all acknowledged writes. The remainder is being uploaded.
  * 4. Released: a successor may claim the backup at any time. Unless one has, `reopen` returns to the first state.
  */
@@ -30,7 +30,7 @@ export class Handover {
     this.#context = context;
   }
 
-  /** Whether writes are rejected. This is true in every state except Open, including Sealing. */
+  /** Whether requests are rejected. This is true in every state except Open, including Sealing. */
   get isSealed(): boolean {
     return (
       this.#isSealApplied || (this.#sealingTerm !== undefined && this.#sealingTerm === this.#context.node.leaderTerm())
@@ -41,6 +41,7 @@ export class Handover {
   onSealApplied(isSealed: boolean): void {
     this.#isSealApplied = isSealed;
     this.#releasedAtMs = undefined;
+    this.#context.changes.notify();
   }
 
   /** Seals the log and releases the backup. Call this on the leader whenever a poll finds a handover request. */
@@ -79,11 +80,12 @@ export class Handover {
    * and forces any later successor to request a new handover. If no record is appended, the cluster stays sealed.
    */
   async reopen(): Promise<void> {
-    const { uploader, logger } = this.#context;
+    const { uploader, changes, logger } = this.#context;
     if (!(await uploader.upload({ isForced: true }))) return;
     await this.#appendSeal({ isSealed: false });
     this.#sealingTerm = undefined;
     this.#releasedAtMs = undefined;
+    changes.notify();
     logger.warn({}, 'no other cluster has taken over the backup; accepting writes again');
   }
 

@@ -76,4 +76,19 @@ export class HostFacts {
       Object.entries(hosts?.disks ?? {}).some(([id, kind]) => durability[kind] > ownDurability && !isRunning(id))
     );
   }
+
+  /**
+   * Whether the record shows that a voter with a disk has continued without this node's disk. That voter may have
+   * acknowledged writes that neither the backup nor this node has. `hasOldData` is true if this process has started
+   * with the data of an earlier process, and has not served clients yet.
+   */
+  isOutdatedBy({ cluster, term, hosts, isReleased }: Head, hasOldData: boolean): boolean {
+    const { diskKind, openLog } = this.#localNode;
+    const voterIds = Object.keys(hosts?.disks ?? {}).map(Number);
+    if (isReleased || !diskKind || voterIds.every((id) => id === openLog.raftId)) return false;
+    if (hasOldData && (cluster !== openLog.cluster || !voterIds.includes(openLog.raftId))) return true;
+    // The record by which one of two voters continues alone still lists both, but it has a new term.
+    const lastTerm = this.#group.status()?.lastTerm ?? 0;
+    return cluster === openLog.cluster && lastTerm > 0 && term > lastTerm;
+  }
 }

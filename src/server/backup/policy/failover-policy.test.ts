@@ -7,6 +7,7 @@ import {
   type FailoverFacts,
   graceMs,
   joinMs,
+  newerDiskWaitMs,
   obstacleOf,
   type ServiceFacts,
   viewOf,
@@ -39,6 +40,7 @@ const learner: FailoverFacts = {
   isPermitted: false,
   logRank: 'unknown',
   lacksVolume: false,
+  isDiskOutdated: false,
 };
 const newcomer = {
   state: { name: 'standby', verdict: undefined },
@@ -60,6 +62,7 @@ function availability(facts: Partial<FailoverFacts>, service: Partial<ServiceFac
     lease: 'valid' as const,
     isStoreFailing: false,
     hasHandedOver: true,
+    isSealed: false,
   };
   return availabilityOf({ ...learner, ...facts }, { ...usual, ...service }).kind;
 }
@@ -129,6 +132,10 @@ test('clients wait only while their node expects to serve again', () => {
   assert.equal(availability({}, { lease: 'expired' }), 'failing-over');
   assert.equal(availability({}, { lease: 'expired', holdsClients: false }), 'unavailable');
   assert.equal(availability(replaced, { hasHandedOver: false }), 'failing-over');
+  assert.equal(
+    availability({ state: { name: 'member', leaderlessSinceMs: undefined } }, { isSealed: true }),
+    'unavailable',
+  );
 });
 
 test('a newcomer never requests a handover from a writer whose network works, but replaces it after a crash', () => {
@@ -144,6 +151,14 @@ test('a newcomer without a volume waits for a crashed writer with a volume, but 
   const crashed = { ...learner, ...unanswered(100 * takeoverMs), lacksVolume: true };
   assert.deepEqual([action(crashed, newcomer), obstacleOf({ ...crashed, ...newcomer })], ['probe', 'volume']);
   assert.equal(action(crashed), 'fail-over');
+});
+
+test('an outdated disk waits a minute for the newer disk, unless an operator has declared that disk lost', () => {
+  const waiting = { ...learner, ...unanswered(newerDiskWaitMs - 1), isDiskOutdated: true };
+  assert.deepEqual([action(waiting), action(waiting, newcomer), obstacleOf(waiting)], ['probe', 'probe', 'newer-disk']);
+  const late = unanswered(newerDiskWaitMs);
+  assert.deepEqual([action(waiting, late), action(waiting, newcomer, late)], ['fail-over', 'promote']);
+  assert.equal(action(waiting, unanswered(takeoverMs), { isPermitted: true }), 'fail-over');
 });
 
 test('of half of the voters with disks, the voter with the newest log fails over', () => {

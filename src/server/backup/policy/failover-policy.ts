@@ -25,6 +25,8 @@ export const graceMs = 1_000;
 const suspectFraction = 0.6;
 /** A node that lets other nodes fail over first waits for this multiple of the failover timeout. */
 const yieldFactor = 2;
+/** How long a node with an outdated disk waits for the crashed voter that has the newer disk. */
+export const newerDiskWaitMs = 60_000;
 /** Replaces `joinMs` while the writer is visible in gossip. */
 const visibleWriterJoinMs = 4 * joinMs;
 
@@ -55,6 +57,8 @@ export interface FailoverFacts
   readonly isPermitted: boolean;
   /** Whether a missing voter has more durable storage than this node. See `HostFacts.lacksVolumeOf`. */
   readonly lacksVolume: boolean;
+  /** Whether a voter with a disk has continued without this node's disk. See `HostFacts.isOutdatedBy`. */
+  readonly isDiskOutdated: boolean;
 }
 
 /** Maps each failover state to the coarser state that `decideAction` uses. */
@@ -88,12 +92,15 @@ export function viewOf(facts: FailoverFacts): BackupView {
 }
 
 /**
- * Returns what prevents a new process from joining or replacing the writer, or undefined if it may still succeed
- * without an operator.
+ * Returns what prevents this node from joining or replacing the writer, or undefined if it may succeed without a delay
+ * that an operator should know of.
  */
-export function obstacleOf(facts: FailoverFacts): 'network' | 'volume' | undefined {
-  if (!facts.isNewProcess || !facts.last) return undefined;
-  if (waitsForVolume(facts) && facts.probe.unansweredMs >= failoverTimeoutMs(facts)) return 'volume';
+export function obstacleOf(facts: FailoverFacts): 'network' | 'volume' | 'newer-disk' | undefined {
+  if (!facts.last) return undefined;
+  const isWriterSilent = facts.probe.unansweredMs >= failoverTimeoutMs(facts);
+  if (isWriterSilent && waitsForVolume(facts)) return 'volume';
+  if (isWriterSilent && waitsForNewerDisk(facts) && untilUnresponsiveMs(facts) > 0) return 'newer-disk';
+  if (!facts.isNewProcess) return undefined;
   return facts.usesDiscovery && isUnreachable(facts) && hasNetwork(facts.last) ? 'network' : undefined;
 }
 
@@ -105,6 +112,11 @@ function hasData({ state, role }: FailoverFacts): boolean {
 /** Whether this empty new process must not replace the writer, whose more durable storage may hold newer writes. */
 function waitsForVolume(facts: FailoverFacts): boolean {
   return facts.lacksVolume && facts.isNewProcess && !hasData(facts) && !facts.isPermitted;
+}
+
+/** Whether this node gives a crashed voter time to return, because only its disk may have the last writes. */
+function waitsForNewerDisk(facts: FailoverFacts): boolean {
+  return facts.isDiskOutdated && !facts.isPermitted && !hasUnsavedTail(facts.state);
 }
 
 /**
@@ -125,7 +137,8 @@ export function untilUnresponsiveMs(facts: FailoverFacts): number {
   const isNewcomer = !hasData(facts) && (!isStandby(state) || facts.isNewProcess);
   const mayHaveSurvivors = facts.seesWriter || (!facts.usesDiscovery && !isStandby(state));
   const shouldYield = (isNewcomer && mayHaveSurvivors) || facts.logRank === 'behind';
-  return (shouldYield ? yieldFactor : 1) * failoverTimeoutMs(facts) - probe.unansweredMs;
+  const timeoutMs = (shouldYield ? yieldFactor : 1) * failoverTimeoutMs(facts);
+  return Math.max(timeoutMs, waitsForNewerDisk(facts) ? newerDiskWaitMs : 0) - probe.unansweredMs;
 }
 
 /**
@@ -176,11 +189,14 @@ export interface ServiceFacts {
   readonly isStoreFailing: boolean;
   /** Whether this node has released the backup for a new process that could not join it. */
   readonly hasHandedOver: boolean;
+  /** Whether the cluster has stopped accepting writes for a handover. See `Handover`. */
+  readonly isSealed: boolean;
 }
 
 /** The error messages that clients receive while the node is unavailable. */
 export const reasons = {
   replaced: "another cluster has taken over this cluster's data; connect to that cluster",
+  handingOver: 'this cluster is handing over its data to a new cluster, and no longer accepts writes or reads',
   failingOver: 'this cluster has lost its majority, and is failing over through its backup; try again in a moment',
   leaseExpired: 'this cluster is unavailable until it reaches its backup, because a standby may have taken over',
 } as const;
@@ -204,6 +220,8 @@ export function availabilityOf(facts: FailoverFacts, service: ServiceFacts): Ava
     const willRejoin = holdsExistingClients && canJoin && !service.hasHandedOver && !facts.hasNewerFormat;
     return { kind: mayHold || willRejoin ? 'failing-over' : 'unavailable', reason };
   }
+  // A successor may accept writes before this cluster notices it, so reads end with the seal too.
+  if (service.isSealed) return { kind: 'unavailable', reason: reasons.handingOver };
   if (service.lease === 'expired')
     return { kind: holdsExistingClients ? 'failing-over' : 'unavailable', reason: reasons.leaseExpired };
   if (holdsExistingClients && !service.wasReady) return failingOver;

@@ -48,6 +48,8 @@ export interface Restart {
   readonly isSaved: boolean;
   /** Whether the process has yet to serve any clients. Only such a process may request a handover. */
   readonly isNewProcess: boolean;
+  /** Whether the process has started with the data of an earlier process. */
+  readonly hasStartedWithData: boolean;
   /** Whether instances are known to be able to reach each other. See `HostFacts`. */
   readonly isNetworkProven: boolean;
 }

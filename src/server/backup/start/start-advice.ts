@@ -1,6 +1,7 @@
 import type { Head } from '#backup';
 import { settingAdvice, settingName } from '#base';
 import type { Discovery } from '../../members/discovery.ts';
+import { newerDiskWaitMs } from '../policy/failover-policy.ts';
 
 /*
  * The warnings that a starting process logs if it cannot join the writer (the cluster that owns the backup), or cannot
@@ -37,6 +38,14 @@ export function missingVolumeWarning(url: string, { cluster }: Head): string {
     `missing from ${url}, and this process has no such volume. Start the instance that has the volume. If ` +
     `the volume is lost, start an instance with ${settingName('data-dir')} on a new volume, or discard those ` +
     'writes with: dcache-client backup-restore URL --to URL --replace, where URL is the backup location'
+  );
+}
+
+export function newerDiskWarning(url: string, { cluster }: Head): string {
+  return (
+    `waiting up to ${newerDiskWaitMs / 1_000} s for cluster ${cluster}, which has continued without this node and then ` +
+    `crashed: its disk may have writes that are missing from ${url}. Start the instance that has that disk. ` +
+    'Otherwise, this node will resume from the backup without those writes'
   );
 }
 
