@@ -12,6 +12,8 @@ export type CacheErrorCode =
   | 'too-large'
   /** A peer belongs to another cluster, uses another key, or has an unsupported protocol version. */
   | 'handshake-refused'
+  /** A node on the same `redisBus` uses another Redis database, and is ignored. */
+  | 'other-database'
   /** A peer could not be reached. The node keeps retrying. */
   | 'unreachable'
   /** None of the `peers` responded. The node keeps retrying. */

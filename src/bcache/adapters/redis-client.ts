@@ -8,6 +8,9 @@ export interface Client {
   readonly options?: {
     readonly host?: string;
     readonly port?: number;
+    /** The database, in ioredis and in node-redis. Both also set it from a URL. */
+    readonly db?: number | string;
+    readonly database?: number | string;
     readonly socket?: { readonly host?: string; readonly port?: number };
   };
   duplicate(options: object): Client;
@@ -29,6 +32,11 @@ export function checkClient(client: unknown): void {
     throw new ArgumentError(
       'the argument of redisBus must be an ioredis or node-redis client, such as new Redis(url) or createClient({ url })',
     );
+}
+
+/** Returns the database with which a client was configured. */
+export function databaseOf({ options }: Client): number {
+  return Number(options?.db ?? options?.database ?? 0) >>> 0;
 }
 
 /** Closes a client immediately. */

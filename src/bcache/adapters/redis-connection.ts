@@ -1,4 +1,4 @@
-import { PubSub } from './redis-client.ts';
+import { databaseOf, PubSub } from './redis-client.ts';
 import type { Locate, Server } from './redis-servers.ts';
 import { maxSilentTicks } from './redis-session.ts';
 
@@ -8,8 +8,8 @@ export interface ConnectionSetup {
   /** A channel without subscribers, which tells whether two connections lead to the same server. */
   readonly testChannel: string;
   readonly onMessage: (message: Buffer) => void;
-  /** Called when the connection has subscribed. `connect` waits for it. */
-  readonly onOpen: () => Promise<void>;
+  /** Called when the connection has subscribed, with the client's database. `connect` waits for it. */
+  readonly onOpen: (database: number) => Promise<void>;
   /** Called when a connection or an attempt has ended. There is no `cause` if the bus changes to another server. */
   readonly onClose: (cause?: Error) => void;
 }
@@ -65,7 +65,7 @@ export class Connection {
       const pubSub = createPubSub(server, signal, fail);
       if (!(await pubSub.open(channels, onMessage))) return;
       this.#state = { name: 'open', attempt, silentTicks: 0, pubSub, server, ticks: 0, check: undefined };
-      await onOpen();
+      await onOpen(databaseOf(server.client));
     } catch (error) {
       fail(error as Error);
     }

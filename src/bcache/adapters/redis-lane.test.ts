@@ -9,6 +9,10 @@ const instance = '0123456789abcdef';
 
 test('frames keep their encoding, and truncated headers are invalid', () => {
   const frames: [Frame, string][] = [
+    [
+      { kind: 'hello', member: { id: 'a', address: '', protocol: 6, startedMs: 2 }, database: 3 },
+      `0107${instance}000000000002060000000361`,
+    ],
     [{ kind: 'join', member: { id: 'a', address: '', protocol: 4, startedMs: 2 } }, `0100${instance}0000000000020461`],
     [{ kind: 'leave' }, `0102${instance}`],
     [

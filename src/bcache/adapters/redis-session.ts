@@ -1,7 +1,7 @@
 import type { Clock } from '#base';
-import type { BusHandlers, BusMember, BusStats } from '../bus/bus.ts';
+import { type BusHandlers, type BusMember, type BusStats, databaseProtocol } from '../bus/bus.ts';
 import { CacheError } from '../errors.ts';
-import type { Frame, Part } from './redis-frame.ts';
+import type { Frame, Introduction, Part } from './redis-frame.ts';
 import { Assembler } from './redis-lane.ts';
 import { everyone, Outbox } from './redis-outbox.ts';
 
@@ -9,6 +9,8 @@ export interface SessionSetup {
   readonly localMember: BusMember;
   /** A random ID for this run of the node, which also names its own channel. */
   readonly instance: string;
+  /** The Redis database of the application's client. Only nodes with the same database become peers. */
+  readonly database: number;
   readonly maxQueueBytes: number;
   readonly clock: Clock;
   readonly handlers: BusHandlers;
@@ -16,6 +18,8 @@ export interface SessionSetup {
   /** Publishes to an instance, or to `everyone`. Resolves with the number of subscribers, and never rejects. */
   readonly publish: (to: string, frame: Frame) => Promise<number>;
   readonly onPeersChanged: () => void;
+  /** Called when a node turns out to use another database. */
+  readonly onStranger: (member: BusMember, database: number) => void;
 }
 
 interface Peer {
@@ -28,11 +32,16 @@ interface Peer {
 export const maxSilentTicks = 5;
 const maxPeers = 1_024;
 
+/** Nodes of 0.13.0 and earlier do not, and would count an introduction as an invalid message. */
+const announcesDatabase = ({ protocol = 0 }: BusMember): boolean => protocol >= databaseProtocol;
+
 /** The members and queues of a Redis bus for the lifetime of one connection. */
 export class Session {
   readonly #setup: SessionSetup;
   readonly #byInstance = new Map<string, Peer>();
   readonly #byId = new Map<string, Peer>();
+  /** The silent ticks of each instance that uses another database. */
+  readonly #strangers = new Map<string, number>();
   readonly #outbox: Outbox;
   readonly #assembler = new Assembler();
   /** Ticks left until this node rejoins. Each heartbeat of a newer process with this node's ID resets it. */
@@ -45,6 +54,11 @@ export class Session {
 
   get peers(): BusMember[] {
     return Array.from(this.#byId.values(), ({ member }) => member);
+  }
+
+  /** The number of nodes that subscribe to the same channel, but use another database. */
+  get strangerCount(): number {
+    return this.#strangers.size;
   }
 
   get isFlushed(): boolean {
@@ -71,6 +85,9 @@ export class Session {
     void publish(to, { kind: 'heartbeat', member: localMember }).then((count) => this.countSubscribers(count));
     for (const peer of this.#byId.values())
       if (++peer.silentTicks > maxSilentTicks) this.#remove(peer, 'member-failed');
+    for (const [stranger, silentTicks] of this.#strangers)
+      if (silentTicks < maxSilentTicks) this.#strangers.set(stranger, silentTicks + 1);
+      else this.#strangers.delete(stranger);
     this.#outbox.tick();
   }
 
@@ -80,8 +97,10 @@ export class Session {
     const peer = this.#byInstance.get(from);
     if (frame.kind === 'shared' && (isEcho || peer !== undefined)) this.#outbox.observe(from, frame);
     if (isEcho) return;
+    // A replaced node must not become a peer of the others.
+    if (frame.kind === 'hello' && this.#replacedTicks === 0) this.#introduce(from, 'welcome');
     if (peer === undefined) {
-      if ('member' in frame) this.#add(from, frame.member);
+      if ('member' in frame) this.#meet(from, frame);
       return;
     }
     peer.silentTicks = 0;
@@ -111,6 +130,23 @@ export class Session {
     }
   }
 
+  /** Handles an announcement from a process that is not a peer. Asks for its database before adding it. */
+  #meet(instance: string, frame: Extract<Frame, { member: BusMember }>): void {
+    const { database, localMember, onStranger } = this.#setup;
+    if ('database' in frame && frame.database !== database) {
+      if (this.#strangers.size < maxPeers) this.#strangers.set(instance, 0);
+      onStranger(frame.member, frame.database);
+    } else if ('database' in frame || !announcesDatabase(frame.member)) this.#add(instance, frame.member);
+    else if (frame.kind === 'heartbeat' && this.#strangers.has(instance)) this.#strangers.set(instance, 0);
+    // A replaced node only has to learn whether the process with its ID is still running.
+    else if (this.#replacedTicks === 0 || frame.member.id === localMember.id) this.#introduce(instance, 'hello');
+  }
+
+  #introduce(instance: string, kind: Introduction['kind']): void {
+    const { publish, localMember, database } = this.#setup;
+    void publish(instance, { kind, member: localMember, database });
+  }
+
   /** Adds a process that has announced itself as a peer, unless it loses an ID conflict or there are too many. */
   #add(instance: string, member: BusMember): void {
     const { localMember, handlers } = this.#setup;
@@ -133,9 +169,10 @@ export class Session {
     this.#setup.onPeersChanged();
   }
 
-  /** Sends a heartbeat to a new peer, which ignores this node's messages until it has received one. */
+  /** Announces this node to a new peer, which ignores this node's messages until then. */
   #greet({ instance, member }: Peer): void {
-    void this.#setup.publish(instance, { kind: 'heartbeat', member: this.#setup.localMember });
+    if (announcesDatabase(member)) this.#introduce(instance, 'welcome');
+    else void this.#setup.publish(instance, { kind: 'heartbeat', member: this.#setup.localMember });
     this.#setup.handlers.connected(member.id);
   }
 

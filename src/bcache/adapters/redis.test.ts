@@ -7,6 +7,7 @@ import { createCache } from '../cache.ts';
 import type { CacheError } from '../errors.ts';
 import { FakeClient, FakeServer } from '../test/fake-redis.ts';
 import { type RedisBusClient, redisBus } from './redis.ts';
+import { decodeFrame, encodeFrame } from './redis-frame.ts';
 
 interface Node {
   readonly bus: Bus;
@@ -23,8 +24,8 @@ class Pool {
   /** The server to which the endpoint leads. */
   server = new FakeServer();
 
-  client(): FakeClient {
-    return new FakeClient(() => this.server);
+  client(db = 0): FakeClient {
+    return new FakeClient(() => this.server, { db });
   }
 
   async start(id: string, client: RedisBusClient = this.client(), clock = this.clock): Promise<Node> {
@@ -82,6 +83,66 @@ test('the newer process wins a duplicate ID, and the older one returns when it s
   );
   await pool.pass(6);
   assert.deepEqual(memberCounts(a, older), [2, 2]);
+});
+
+test('nodes of different databases ignore each other, even with equal IDs, and each reports that once', async () => {
+  const pool = new Pool();
+  const [a, b] = [await pool.start('a'), await pool.start('b')];
+  await pool.pass(1);
+  const [otherA, otherC] = [await pool.start('a', pool.client(1)), await pool.start('c', pool.client(1))];
+  const nodes = [a, b, otherA, otherC];
+  pool.server.published.length = 0;
+  await pool.pass(20);
+  assert.deepEqual(new Set(pool.server.published), new Set(['bcache:shop:all']), 'only heartbeats follow');
+  pool.server.crash();
+  pool.server = new FakeServer();
+  await pool.pass(2);
+  a.bus.broadcast(new Uint8Array(1));
+  otherA.bus.broadcast(new Uint8Array(2));
+  await setImmediate();
+  assert.deepEqual(memberCounts(...nodes), [2, 2, 2, 2]);
+  assert.deepEqual(
+    nodes.map(({ lengths }) => lengths),
+    [[], [1], [], [2]],
+  );
+  for (const { events } of nodes)
+    assert.deepEqual(
+      events.filter((event) => !event.startsWith('member-')),
+      ['other-database', 'unreachable'],
+    );
+});
+
+test('a node of another database causes a warning, and does not prolong the search for peers', async (context) => {
+  const warn = context.mock.method(process, 'emitWarning', () => {});
+  const pool = new Pool();
+  await pool.start('production');
+  const opening = createCache({ cluster: 'shop', bus: redisBus(pool.client(3)), clock: pool.clock });
+  let isReady = false;
+  void opening.then(async (cache) => {
+    await cache.ready();
+    isReady = true;
+  });
+  await setImmediate();
+  await pool.pass(1);
+  assert.ok(isReady);
+  await pool.pass(2);
+  const cache = await opening;
+  assert.match(String(warn.mock.calls[0]?.arguments[0]), /'production', .* database 0 instead of 3/);
+  await cache.close({ timeout: 0 });
+});
+
+test('a node of 0.13.0 is accepted from any database, and receives only frames that it knows', async () => {
+  const pool = new Pool();
+  const a = await pool.start('a', pool.client(1));
+  const [old, instance] = [pool.client(), '0123456789abcdef'];
+  const kinds = new Set<unknown>();
+  old.on('messageBuffer', (_, message) => kinds.add(decodeFrame(message)?.kind));
+  await old.connect();
+  await old.subscribe('bcache:shop:all', `bcache:shop:${instance}`);
+  const member = { id: 'old', address: '', protocol: 5 };
+  await old.publish('bcache:shop:all', encodeFrame(instance, { kind: 'join', member }));
+  await pool.pass(2);
+  assert.deepEqual([a.events, [...kinds]], [['member-join old'], ['join', 'heartbeat']]);
 });
 
 test('each outage causes one error, one report after 10 s, and one when it ends', async () => {

@@ -77,10 +77,11 @@ class RedisBus implements Bus {
    * and undefined after the search.
    */
   #expectedPeers: number | undefined = Number.POSITIVE_INFINITY;
-  /** The highest number of peers so far, so that a peer that replies and then leaves still counts. */
+  /** The highest number of nodes that have replied, so that a node that replies and then leaves still counts. */
   #peakPeers = 0;
   #searchTicks = 0;
   #hasConnected = false;
+  #hasReportedStranger = false;
   /** The first error of the current outage, and whether the outage has been reported as a long one. */
   #outage: { readonly error: CacheError; isStalled: boolean } | undefined;
   #stopTicks: () => void = () => {};
@@ -102,7 +103,7 @@ class RedisBus implements Bus {
       channels: [everyone, this.#instance].map((name) => this.#prefix + name),
       testChannel: `${this.#prefix}${this.#instance}:test`,
       onMessage: (message) => this.#receive(message),
-      onOpen: () => this.#join(),
+      onOpen: (database) => this.#join(database),
       onClose: (cause) => this.#onClose(cause),
     });
     handlers.searching?.(true);
@@ -146,16 +147,18 @@ class RedisBus implements Bus {
   }
 
   /** Announces this node on a new connection. */
-  async #join(): Promise<void> {
+  async #join(database: number): Promise<void> {
     const session = new Session({
       localMember: this.#localMember!,
       instance: this.#instance,
+      database,
       maxQueueBytes: this.#settings.maxQueueBytes,
       clock: this.#settings.clock,
       handlers: this.#handlers,
       stats: this.#stats,
       publish: (to, frame) => this.#publish(to, frame),
       onPeersChanged: () => this.#updateSearch(this.#expectedPeers),
+      onStranger: (member, otherDatabase) => this.#onStranger(member, otherDatabase, database),
     });
     this.#session = session;
     const subscriberCount = await this.#publish(everyone, { kind: 'join', member: this.#localMember! });
@@ -167,6 +170,15 @@ class RedisBus implements Bus {
     });
   }
 
+  /** Counts the reply of a node that uses another database, and reports the first such node. */
+  #onStranger({ id }: BusMember, otherDatabase: number, database: number): void {
+    if (this.#expectedPeers !== undefined) this.#updateSearch(this.#expectedPeers);
+    if (this.#hasReportedStranger) return;
+    this.#hasReportedStranger = true;
+    const message = `ignoring the node '${id}', whose Redis client uses database ${otherDatabase} instead of ${database}. Use the same database on all nodes of one cache, and a different cluster name for each environment`;
+    this.#handlers.error(new CacheError('other-database', message));
+  }
+
   /** Stops waiting for further peers. */
   #endSearch(): void {
     this.#updateSearch();
@@ -175,7 +187,7 @@ class RedisBus implements Bus {
   /** Ends the search once `requiredPeers` have replied. After the search, reports whether this node is alone. */
   #updateSearch(requiredPeers = 0): void {
     const peerCount = this.members().length - 1;
-    this.#peakPeers = Math.max(this.#peakPeers, peerCount);
+    this.#peakPeers = Math.max(this.#peakPeers, peerCount + (this.#session?.strangerCount ?? 0));
     if (this.#expectedPeers !== undefined) {
       if (this.#peakPeers < requiredPeers) {
         this.#expectedPeers = requiredPeers;

@@ -57,9 +57,12 @@ export interface BusMember {
 /**
  * The protocol version that this node supports. Version 3 is the protocol of release 0.1.0; members with an older
  * protocol are rejected. Version 4 adds messages for detecting nodes that wait for each other, and version 5 a request
- * for single namespaces. These are sent only to members that support them.
+ * for single namespaces. Version 6 announces the database on a Redis bus. These are sent only to members that support
+ * them.
  */
-export const busProtocol = 5;
+export const busProtocol = 6;
+/** The first version in which a node on a Redis bus announces its database. */
+export const databaseProtocol = 6;
 export const minProtocol = 3;
 export const waitProtocol = 4;
 export const spacesProtocol = 5;

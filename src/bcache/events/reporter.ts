@@ -26,6 +26,7 @@ const maxStartupErrors = 100;
 const warnedCodes: ReadonlySet<unknown> = new Set<CacheErrorCode>([
   'join-failed',
   'duplicate-id',
+  'other-database',
   'not-cloneable',
   'too-large',
   'writes-lost',

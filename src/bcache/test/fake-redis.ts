@@ -20,6 +20,7 @@ export class FakeServer {
 
 export interface FakeOptions {
   readonly host?: string;
+  readonly db?: number;
   readonly sentinels?: readonly { readonly host: string }[];
 }
 

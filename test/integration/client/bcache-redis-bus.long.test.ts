@@ -13,8 +13,8 @@ const { testBus } = await helper('bus-suite');
 const { RedisServer, skipRedis } = await helper('redis');
 
 const clients = {
-  ioredis: (port: number) => new Redis(port, '127.0.0.1', { lazyConnect: true }),
-  'node-redis': (port: number) => createClient({ url: `redis://127.0.0.1:${port}` }),
+  ioredis: (port: number, db = 0) => new Redis(`redis://127.0.0.1:${port}/${db}`, { lazyConnect: true }),
+  'node-redis': (port: number, db = 0) => createClient({ url: `redis://127.0.0.1:${port}/${db}` }),
 };
 
 const node = (await Node.create('bus')).start('--bootstrap', '--resp');
@@ -50,6 +50,13 @@ for (const [name, connect] of Object.entries(clients)) {
       for (const message of ['', 'text', '\x01\x04short']) await redis.ask('PUBLISH', 'bcache:shop:all', message);
       const b = await start(context);
       assert.deepEqual([b.get('k'), other.get('k'), a.stats().members, a.stats().refusals], [1, undefined, 2, 3]);
+    });
+
+    test('databases stay apart', async (context) => {
+      const inDatabase = (db: number) => start(context, { bus: redisBus(connect(redis.port, db)) });
+      (await inDatabase(1)).set('k', 1);
+      const [same, other] = [await inDatabase(1), await inDatabase(0)];
+      assert.deepEqual([same.get('k'), other.get('k'), other.stats().members], [1, undefined, 1]);
     });
 
     test('caches fill locally while Redis is down, and converge afterward', async (context) => {
