@@ -87,7 +87,7 @@ export interface RestoreResult {
   readonly restored: number;
   /** Entries that have expired since the snapshot was saved. */
   readonly expired: number;
-  /** Entries skipped because a client had already written the key, or because they did not fit. */
+  /** Entries skipped because a client had already written the key, or because they did not fit and may be evicted. */
   readonly skipped: number;
   /** Entries that were written and then evicted, because the cache is smaller than the snapshot. */
   readonly evicted: number;

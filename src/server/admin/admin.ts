@@ -16,6 +16,7 @@ import type { Group } from '../group/group.ts';
 import type { Router } from '../group/router.ts';
 import type { ReplicatedLog } from '../log/replicated-log.ts';
 import type { Gossip } from '../members/gossip.ts';
+import { checkSnapshotFits } from './restore-check.ts';
 import { SnapshotFileReader } from './snapshot-file.ts';
 import { SnapshotRestore } from './snapshot-restore.ts';
 
@@ -192,19 +193,15 @@ export class Admin implements AdminHandler {
             'precondition-failed',
             `the cluster holds ${existingKeyCount} ${existingKeyCount === 1 ? 'entry' : 'entries'}; restore into an empty cluster, or replace the existing data`,
           );
-        // Small keys take far more space in memory than in the file. Check that they fit before deleting any data.
-        snapshotStore.setEviction(stateMachine.eviction);
-        const keptBytes = snapshotStore.keptBytes();
-        if (existingKeyCount > 0 && keptBytes > maxBytes)
-          throw new DcacheError(
-            'too-large',
-            `the snapshot requires ${keptBytes} bytes, but the memory limit is ${maxBytes}; nothing was deleted; raise the limit with CONFIG SET maxmemory`,
-          );
+        const { eviction, store } = stateMachine;
+        const limits = { maxBytes: store.stats().maxBytes, maxValueBytes, eviction, nowMs: time.nowMs() };
+        await checkSnapshotFits(snapshotStore, limits);
         const restore = new SnapshotRestore({
           write: (command) => router.write(command),
           clock: this.#context.clock,
           nowMs: () => time.nowMs(),
           maxValueBytes,
+          eviction,
           waitForStore: async () => {
             await this.#readBarrier(router);
             return stateMachine.store;

@@ -31,6 +31,8 @@ export interface SavedCollection {
   readonly expiresAtMs: number;
   /** Used in the temporary key's name. Must be unique across the cluster. */
   readonly name: string;
+  /** Whether the temporary key must have no TTL, because a TTL would allow the cache to evict it. */
+  readonly isPinned: boolean;
 }
 
 /**
@@ -45,7 +47,7 @@ export async function restoreCollection(
   maxItemBytes: number,
   write: (command: StampedCommand) => Promise<Reply>,
 ): Promise<'restored' | 'skipped' | 'disturbed'> {
-  const { key, collection, expiresAtMs, name } = source;
+  const { key, collection, expiresAtMs, name, isPinned } = source;
   const temporaryKey = keyIn(databaseOf(key), utf8(`dcache-restore-${name}`));
   const expire = (target: Uint8Array, type: ExpiryType, ms: number): TransactionWrite => ({
     type: CommandType.update,
@@ -70,11 +72,16 @@ export async function restoreCollection(
     if (isFirstBatch && items.length === collection.size) {
       // The whole collection fits in one command, so it needs no temporary key.
       const writes = [restoreWrite(key, collection.type, items), ...expiryWrites(key)];
-      const reply = await write({ type: CommandType.transaction, checks: [targetIsAbsent], writes });
+      const reply = await write({
+        type: CommandType.transaction,
+        checks: [targetIsAbsent],
+        writes,
+        atomic: atomically,
+      });
       return wasWritten(reply) ? 'restored' : 'skipped';
     }
     const writes = [restoreWrite(temporaryKey, collection.type, items)];
-    if (isFirstBatch) writes.push(expire(temporaryKey, ExpiryType.after, temporaryKeyTtlMs));
+    if (isFirstBatch && !isPinned) writes.push(expire(temporaryKey, ExpiryType.after, temporaryKeyTtlMs));
     // A full cache may reject these items or evict the earlier items. Either would leave an incomplete collection.
     const temporaryChecks = [{ key: temporaryKey, condition }];
     const reply = await write({ type: CommandType.transaction, checks: temporaryChecks, writes, atomic: atomically });
@@ -94,6 +101,7 @@ export async function restoreCollection(
       ...expiryWrites(temporaryKey),
       { type: CommandType.update, key: temporaryKey, update: move },
     ],
+    atomic: atomically,
   });
   return wasWritten(reply) ? 'restored' : discardTemporaryKey(reply);
 }

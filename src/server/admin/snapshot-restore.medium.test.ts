@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CollectionType, fromUtf8, item, systemClock, utf8 } from '#base';
+import { CollectionType, fromUtf8, item, SeededRandom, systemClock, utf8 } from '#base';
 import { type Command, CommandType, DcacheError, encodeLogEntry, typedValue } from '#protocol';
 import { CacheStateMachine, writeSnapshotFile } from '#state';
-import { Store } from '#store';
+import { type EvictionPolicy, Store } from '#store';
+import { checkSnapshotFits } from './restore-check.ts';
 import { SnapshotFileReader } from './snapshot-file.ts';
 import { SnapshotRestore } from './snapshot-restore.ts';
 
@@ -31,8 +32,10 @@ function target(
   fail: (command: Command, at: number) => string | undefined = () => undefined,
   maxBytes: number = 100 * mebibyte,
   delayMs = 0,
+  eviction: EvictionPolicy = 'sieve',
 ) {
-  const machine = new CacheStateMachine({ maxBytes });
+  const machine = new CacheStateMachine({ maxBytes, eviction });
+  machine.apply({ data: encodeLogEntry({ stampMs: 0, commands: [{ type: CommandType.raise, level: 9 }] }) });
   const sent: Command[] = [];
   const write = async (command: Command) => {
     sent.push(command);
@@ -52,6 +55,7 @@ function target(
     clock,
     nowMs: () => nowMs,
     maxValueBytes: mebibyte,
+    eviction,
     waitForStore: async () => machine.store,
   });
   return { machine, sent, restore };
@@ -283,4 +287,68 @@ test('a collection begins again if a client changes its temporary key, and the r
     const { restore } = disturbed((count) => count % 2 === 0, isDeleting);
     await assert.rejects(restore.run(read(bytes), false), /the restore is incomplete/);
   }
+});
+
+/** A store with a large collection, followed by a small collection and by values with and without a TTL. */
+function mixedStore(type: CollectionType, seed: number): Store {
+  const saved = new Store();
+  const random = new SeededRandom(seed);
+  const fill = (key: string, count: number): void =>
+    saved.edit(utf8(key), type, 1, (draft) => {
+      for (let i = 0; i < count; i++) {
+        const text = utf8(String(i).padStart(100, '0'));
+        if (type === CollectionType.list) draft.insert(i, text);
+        else draft.put(item(text, undefined, type === CollectionType.sortedSet ? random.below(1e9) : 0));
+      }
+      return true;
+    });
+  fill('large', 3_000);
+  fill('small', 3);
+  saved.set(utf8('lasting'), new Uint8Array(100), { revision: 2 });
+  saved.set(utf8('brief'), new Uint8Array(100), { revision: 3, expiresAtMs: 9_000 });
+  return saved;
+}
+
+test('a snapshot that exactly fills the memory limit is restored whole if its entries are never evicted', async () => {
+  for (const eviction of ['none', 'volatile'] as const)
+    for (const type of [CollectionType.sortedSet, CollectionType.set, CollectionType.list]) {
+      const saved = mixedStore(type, 1);
+      const maxBytes = saved.liveBytes;
+      await checkSnapshotFits(saved, { maxBytes, maxValueBytes: mebibyte, eviction, nowMs: 2_000 });
+      const { machine, restore } = target(2_000, undefined, maxBytes, 0, eviction);
+      await restore.run(saved, true);
+      const sizes = ['large', 'small'].map((key) => machine.read(utf8(key))?.collection?.size);
+      assert.deepEqual(sizes, [3_000, 3], `${eviction}, type ${type}`);
+      assert.equal(machine.read(utf8('large'))?.expiresAtMs, 0);
+      assert.equal(machine.read(utf8('lasting'))?.expiresAtMs, 0);
+      if (eviction === 'none') assert.equal(machine.read(utf8('brief'))?.expiresAtMs, 9_000);
+    }
+});
+
+test('a restore fails if clients have taken the room of entries that are never evicted', async () => {
+  const values = Object.fromEntries(Array.from({ length: 40 }, (_, i) => [`k${i}`, { value: new Uint8Array(50_000) }]));
+  for (const saved of [mixedStore(CollectionType.sortedSet, 1), read(file(values))]) {
+    const maxBytes = saved.liveBytes;
+    const { machine, restore } = target(2_000, undefined, maxBytes, 0, 'none');
+    machine.store.set(utf8('newer'), new Uint8Array(Math.floor(0.99 * maxBytes)), { revision: 1 });
+    await assert.rejects(restore.run(saved, false), { code: 'full', message: /the restore is incomplete/ });
+    assert.ok(machine.store.liveBytes < 1.7 * maxBytes);
+  }
+});
+
+test('the check before a restore rejects only entries that are never evicted and have not expired', async () => {
+  const limits = { maxBytes: 5_000, maxValueBytes: 20_000, eviction: 'none', nowMs: 2_000 } as const;
+  const check = (changes: object): Promise<void> =>
+    checkSnapshotFits(read(file({ a: { value: new Uint8Array(10_000), expiresAtMs: 9_000 } })), {
+      ...limits,
+      ...changes,
+    });
+  await assert.rejects(check({}), { code: 'too-large', message: /nothing was deleted.*CONFIG SET maxmemory/ });
+  await assert.rejects(check({ maxBytes: mebibyte, maxValueBytes: 9_999 }), /--max-value-bytes/);
+  for (const changes of [{ maxBytes: mebibyte }, { nowMs: 9_001 }, { eviction: 'volatile' }, { eviction: 'sieve' }])
+    await check(changes);
+  const items = mixedStore(CollectionType.list, 1);
+  items.delete(utf8('lasting'));
+  items.delete(utf8('brief'));
+  await assert.rejects(checkSnapshotFits(items, { ...limits, maxValueBytes: 99 }), /--max-value-bytes/);
 });

@@ -7,23 +7,23 @@ import {
   DcacheError,
   type EntryWrite,
   ExpiryType,
-  hasTypePrefix,
   ifAbsent,
   isLibrariesKey,
   librariesKey,
   maxLimits,
-  maxTypePrefixBytes,
   type Reply,
   ReplyType,
   RespError,
   type StampedCommand,
+  type TransactionCommand,
   type UpdateCommand,
   UpdateType,
   WriteSequence,
   withSession,
 } from '#protocol/commands';
-import { hasExpired, type ScanEntry, type Store } from '#store';
+import { type EvictionPolicy, hasExpired, type ScanEntry, type Store } from '#store';
 import { recordName as optionRecordName } from '../capacity/option-record.ts';
+import { entriesPerTurn, isKept, isOversized, nextTurn } from './restore-check.ts';
 import { restoreCollection, type SavedCollection } from './restore-collection.ts';
 
 /** The cluster that a snapshot is restored into. */
@@ -40,8 +40,10 @@ export interface RestoreTarget {
   readonly hasOwnClock?: boolean;
   /** Longer values are skipped, because no server accepts them. */
   readonly maxValueBytes: number;
+  /** The cluster's eviction policy. Undefined for an external engine, which reports its own lack of memory. */
+  readonly eviction?: EvictionPolicy;
   /** Returns this node's store, after it has applied every acknowledged write. */
-  readonly waitForStore: () => Promise<Pick<Store, 'get' | 'has' | 'stats'>>;
+  readonly waitForStore: () => Promise<Pick<Store, 'get' | 'has' | 'stats' | 'keptBytes'>>;
 }
 
 type SavedValue = Pick<EntryWrite, 'key' | 'value' | 'flags'> & Pick<ScanEntry, 'expiresAtMs'>;
@@ -55,8 +57,11 @@ const retryDelayMs = 100;
 /** Maximum number of attempts to restore a collection whose temporary key clients keep changing. */
 const maxCollectionAttempts = 3;
 const sessionTtlMs = 300_000;
-/** Other tasks can run after this many entries, even if none of them is written. */
-const entriesPerTurn = 1_024;
+/**
+ * A restore may fill a cluster to this multiple of its memory limit. A snapshot that fits can still be rejected at the
+ * limit: a write reserves room for its worst case, a temporary key has a longer name, and clients write meanwhile.
+ */
+const maxFill = 1.25;
 /**
  * Garbage is collected each time this much of the snapshot has been written. V8 would wait until the replaced data and
  * the written part of the snapshot have far exceeded the planned memory.
@@ -74,6 +79,8 @@ const collectionIntervalBytes = 64 * 1_048_576;
 export class SnapshotRestore {
   readonly #target: RestoreTarget;
   #writeSequence: WriteSequence | undefined;
+  /** The number of entries that the cluster would never evict, but had no room for. */
+  #droppedCount = 0;
 
   constructor(target: RestoreTarget) {
     this.#target = target;
@@ -81,10 +88,11 @@ export class SnapshotRestore {
 
   /**
    * Moves the entries of `source` into the cluster. If `replace` is set, deletes every entry first. Rejects with a
-   * `DcacheError`, in which case the entries already written remain.
+   * `DcacheError`, in which case the entries already written remain. Its code is `full` if the cluster had no room for an
+   * entry that it would never evict.
    */
   async run(source: Store, replace: boolean): Promise<RestoreResult> {
-    const { nowMs, waitForStore } = this.#target;
+    const { waitForStore, eviction } = this.#target;
     const session = checkReply(await this.#sendWithRetries({ type: CommandType.openSession, ttlMs: sessionTtlMs }));
     this.#writeSequence = new WriteSequence(session);
     let skipped = await this.#restoreLibraries(source, replace);
@@ -109,12 +117,13 @@ export class SnapshotRestore {
         collectAtBytes = source.liveBytes - collectionIntervalBytes;
       }
       const { key, expiresAtMs, valueBytes, collection } = entry;
-      if (expiresAtMs !== 0 && hasExpired(expiresAtMs, nowMs())) expired++;
+      if (this.#hasExpired(entry)) expired++;
       else if (!this.#isAccepted(entry)) skipped++;
       else if (collection) {
         // The session ID and the running count make the temporary key's name unique.
         const name = `${session}-${restored + skipped}`;
-        if (await this.#restoreCollection({ key, collection, expiresAtMs, name })) restored++;
+        const isPinned = eviction === 'volatile' && expiresAtMs === 0;
+        if (await this.#restoreCollection({ key, collection, expiresAtMs, name, isPinned })) restored++;
         else skipped++;
       } else {
         if (batchBytes + valueBytes > maxBatchBytes && batch.length > 0) await flush();
@@ -122,12 +131,18 @@ export class SnapshotRestore {
         batchBytes += key.length + valueBytes;
         if (batch.length === maxBatchEntries) await flush();
       }
-      if (++entryCount % entriesPerTurn === 0) await new Promise((resolve) => setImmediate(resolve));
+      if (++entryCount % entriesPerTurn === 0) await nextTurn();
     }
     if (batch.length > 0) await flush();
     await this.#sendWithRetries({ type: CommandType.closeSession, id: session }).catch(() => {
       // The session expires by itself.
     });
+    if (this.#droppedCount > 0)
+      throw new DcacheError(
+        'full',
+        `the restore is incomplete: ${this.#droppedCount} of the snapshot's entries did not fit; stop the clients that ` +
+          'write, or raise the limit with CONFIG SET maxmemory, and restore again with --replace',
+      );
     // The counter also includes temporary keys and the keys of concurrent clients, so this is an estimate.
     const evicted = Math.min(restored, (await waitForStore()).stats().evictions - evictionsBefore);
     return { restored: restored - evicted, expired, skipped, evicted };
@@ -135,33 +150,59 @@ export class SnapshotRestore {
 
   /** Writes the values whose keys are missing, and returns how many were written. */
   async #restoreValues(values: readonly SavedValue[]): Promise<number> {
-    const { nowMs, hasOwnClock } = this.#target;
+    const { nowMs, hasOwnClock, eviction, waitForStore } = this.#target;
     const entries: EntryWrite[] = [];
     const writes: UpdateCommand[] = [];
-    for (const { key, value, flags, expiresAtMs } of values) {
+    for (const saved of values) {
+      const { key, value, flags, expiresAtMs } = saved;
       // 0 means no expiry, both as an expiry time and as a TTL.
       if (expiresAtMs === 0) entries.push({ key, value, flags, ttlMs: 0 });
       else if (hasOwnClock) entries.push({ key, value, flags, ttlMs: Math.max(1, expiresAtMs - nowMs()) });
-      else {
-        // Use an absolute expiry time. A TTL in `load` would start when the leader accepts the command, possibly a
-        // minute later.
-        const update = { type: UpdateType.replace, value, flags, expiry: { type: ExpiryType.at, ms: expiresAtMs } };
-        writes.push({ type: CommandType.update, key, update, condition: ifAbsent });
-      }
+      // A TTL in `load` would start when the leader accepts the command, possibly a minute later.
+      else writes.push(writeIfAbsent(saved));
     }
     const loaded =
       entries.length === 0 ? 0 : ((await this.#writeInSession({ type: CommandType.load, entries })).count ?? 0);
-    if (writes.length === 0) return loaded;
-    const { results = [] } = await this.#writeInSession({ type: CommandType.transaction, checks: [], writes });
-    return loaded + results.filter(({ type }) => type === ReplyType.ok).length;
+    const transaction = { type: CommandType.transaction, checks: [] } as const;
+    const written =
+      loaded + (writes.length === 0 ? 0 : countWritten(await this.#writeInSession({ ...transaction, writes })));
+    if (written === values.length) return written;
+    // `load` does not say whether a key existed or did not fit.
+    const store = await waitForStore();
+    const missing = values.filter(
+      (saved) => isKept(eviction, saved) && !store.has(saved.key) && !this.#hasExpired(saved),
+    );
+    if (missing.length === 0) return written;
+    const reply = await this.#writeBeyondLimit({ ...transaction, writes: missing.map(writeIfAbsent) });
+    if (!reply) this.#droppedCount += missing.length;
+    return written + (reply ? countWritten(reply) : 0);
+  }
+
+  /** Sends a transaction that may exceed the memory limit. Returns undefined if the cluster is too far above it. */
+  async #writeBeyondLimit(command: TransactionCommand): Promise<Reply | undefined> {
+    const store = await this.#target.waitForStore();
+    if (store.keptBytes() >= maxFill * store.stats().maxBytes) return undefined;
+    return this.#writeInSession({ ...command, atomic: { mayExceed: true, receipts: [] } });
+  }
+
+  #hasExpired({ expiresAtMs }: Pick<ScanEntry, 'expiresAtMs'>): boolean {
+    return expiresAtMs !== 0 && hasExpired(expiresAtMs, this.#target.nowMs());
   }
 
   /** Restores a collection with retries. Returns false if it is skipped because it exists or does not fit. */
   async #restoreCollection(source: SavedCollection): Promise<boolean> {
-    const { maxValueBytes, waitForStore } = this.#target;
+    const { maxValueBytes, eviction, waitForStore } = this.#target;
+    const write = async (command: StampedCommand): Promise<Reply> => {
+      const reply = await this.#writeInSession(command);
+      const hasNoRoom = reply.results?.some(({ type }) => type === ReplyType.full || type === ReplyType.tooLarge);
+      if (!hasNoRoom || command.type !== CommandType.transaction || !isKept(eviction, source)) return reply;
+      const secondReply = await this.#writeBeyondLimit(command);
+      if (!secondReply) this.#droppedCount++;
+      return secondReply ?? reply;
+    };
     let evictionsBeforeAttempt = 0;
     for (let attempt = 1; attempt <= maxCollectionAttempts; attempt++) {
-      const outcome = await restoreCollection(source, maxValueBytes, (command) => this.#writeInSession(command));
+      const outcome = await restoreCollection(source, maxValueBytes, write);
       // `disturbed` means that the temporary key was changed or evicted, or that a client has created the target key.
       // Retry only if the target key is still missing.
       if (outcome !== 'disturbed') return outcome === 'restored';
@@ -220,10 +261,9 @@ export class SnapshotRestore {
   }
 
   /** Whether an entry can be restored. Excludes oversized values, and keys that version 0.2.0 wrote by mistake. */
-  #isAccepted({ key, flags, valueBytes }: ScanEntry): boolean {
-    if (key.length > maxLimits.maxKeyBytes || isLibrariesKey(key)) return false;
-    const maxBytes = this.#target.maxValueBytes + (hasTypePrefix(flags) ? maxTypePrefixBytes : 0);
-    return collectionTypeOf(flags) !== undefined || valueBytes <= maxBytes;
+  #isAccepted(entry: ScanEntry): boolean {
+    if (entry.key.length > maxLimits.maxKeyBytes || isLibrariesKey(entry.key)) return false;
+    return collectionTypeOf(entry.flags) !== undefined || !isOversized(entry, this.#target.maxValueBytes);
   }
 
   /**
@@ -257,4 +297,19 @@ export class SnapshotRestore {
       await pause(clock, retryDelayMs);
     }
   }
+}
+
+/** Returns the write that stores a value with its absolute expiry time, unless its key exists. */
+function writeIfAbsent({ key, value, flags, expiresAtMs }: SavedValue): UpdateCommand {
+  const expiry = { type: expiresAtMs === 0 ? ExpiryType.never : ExpiryType.at, ms: expiresAtMs };
+  return {
+    type: CommandType.update,
+    key,
+    update: { type: UpdateType.replace, value, flags, expiry },
+    condition: ifAbsent,
+  };
+}
+
+function countWritten({ results = [] }: Reply): number {
+  return results.filter(({ type }) => type === ReplyType.ok).length;
 }

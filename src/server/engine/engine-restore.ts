@@ -75,7 +75,12 @@ export class EngineRestore {
       nowMs: () => clock.wallMs(),
       hasOwnClock: true,
       // The engine does not report which keys it has evicted, so this stand-in store reports no evictions.
-      waitForStore: async () => ({ has: () => true, get: () => undefined, stats: () => new Store().stats() }),
+      waitForStore: async () => ({
+        has: () => true,
+        get: () => undefined,
+        stats: () => new Store().stats(),
+        keptBytes: () => 0,
+      }),
     }).run(this.#snapshot, /* replace */ false);
     const { restored, expired, skipped } = this.#counts;
     return {

@@ -87,6 +87,7 @@ async function load(bytes: Uint8Array, cache: SoloCache, clock: Clock): Promise<
     clock,
     nowMs: () => cache.nowMs(),
     maxValueBytes: maxBytes,
+    eviction: cache.eviction,
     waitForStore: async () => cache.store,
   });
   const deletesExistingEntries = false;
