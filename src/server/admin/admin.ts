@@ -70,6 +70,11 @@ export class Admin implements AdminHandler {
     return this.#group;
   }
 
+  /** Like `#admitRequest`, for a change of the leader or the members. A cluster may need one to finish a handover. */
+  async #admitMemberChange(): Promise<Group> {
+    return this.#group.requests.state === 'open' ? this.#group : this.#admitRequest();
+  }
+
   async setMaxBytes(maxBytes: number): Promise<void> {
     if (!Number.isSafeInteger(maxBytes) || maxBytes < minMemoryLimitBytes)
       throw new DcacheError('bad-argument', `the memory limit must be at least 1 MiB, got ${maxBytes} bytes`);
@@ -81,7 +86,7 @@ export class Admin implements AdminHandler {
 
   /** Transfers leadership to the voter named `to`, or to any voter. Returns the new leader's name, or '' if unknown. */
   async transferLeadership(to: string | undefined): Promise<string> {
-    const { log, router } = await this.#admitRequest();
+    const { log, router } = await this.#admitMemberChange();
     this.#checkIsLeader(log, router.servers());
     if (to === this.#context.settings.id) return to;
     if (to !== undefined) await this.#readBarrier(router);
@@ -110,7 +115,7 @@ export class Admin implements AdminHandler {
    * node down, so that the caller can send its reply first.
    */
   async leave(id: string | undefined): Promise<(() => void) | undefined> {
-    const { log, router, departure } = await this.#admitRequest();
+    const { log, router, departure } = await this.#admitMemberChange();
     if (id !== undefined && id !== this.#context.settings.id) {
       this.#checkIsLeader(log, router.servers());
       await this.#readBarrier(router);
@@ -247,7 +252,7 @@ export class Admin implements AdminHandler {
    * gossip, so that it is no longer reported as lost. Rejects for a live member, which would rejoin immediately.
    */
   async #removeDead(name: string): Promise<void> {
-    const { log, membership, lostNodes, links } = await this.#admitRequest();
+    const { log, membership, lostNodes, links } = await this.#admitMemberChange();
     const id = this.#findMemberId(name, log);
     const { cluster } = this.diagnostics.identity();
     const gossipMember = membership

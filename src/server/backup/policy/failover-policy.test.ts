@@ -132,6 +132,7 @@ test('clients wait only while their node expects to serve again', () => {
   assert.equal(availability({}, { lease: 'expired' }), 'failing-over');
   assert.equal(availability({}, { lease: 'expired', holdsClients: false }), 'unavailable');
   assert.equal(availability(replaced, { hasHandedOver: false }), 'failing-over');
+  assert.equal(availability({ ...unanswered(electionMs), voters: 3 }, { isSealed: true }), 'normal');
   assert.equal(
     availability({ state: { name: 'member', leaderlessSinceMs: undefined } }, { isSealed: true }),
     'unavailable',

@@ -220,8 +220,9 @@ export function availabilityOf(facts: FailoverFacts, service: ServiceFacts): Ava
     const willRejoin = holdsExistingClients && canJoin && !service.hasHandedOver && !facts.hasNewerFormat;
     return { kind: mayHold || willRejoin ? 'failing-over' : 'unavailable', reason };
   }
-  // A successor may accept writes before this cluster notices it, so reads end with the seal too.
-  if (service.isSealed) return { kind: 'unavailable', reason: reasons.handingOver };
+  // A successor may accept writes before this cluster notices it, so reads end with the seal too. A cluster that has
+  // lost its leader serves no reads anyway, and must accept an operator's takeover.
+  if (service.isSealed && leaderlessMs(facts) < electionMs) return { kind: 'unavailable', reason: reasons.handingOver };
   if (service.lease === 'expired')
     return { kind: holdsExistingClients ? 'failing-over' : 'unavailable', reason: reasons.leaseExpired };
   if (holdsExistingClients && !service.wasReady) return failingOver;
