@@ -13,7 +13,7 @@
 // The suffix of a file says to which group it belongs: see `kindOf`.
 //
 // With `--list`, it only prints the chosen files. `--coverage` adds the lines that the tests have not reached in their packages.
-// Other flags, such as `--watch`, are passed to `node --test`.
+// Other flags are passed to `node --test`.
 
 import { execFileSync, spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';

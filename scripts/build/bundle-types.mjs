@@ -11,6 +11,7 @@ export async function bundleTypes(entries, external, directory) {
     input: entries,
     external: (id) => isBuiltin(id) || external.includes(id),
     plugins: [dts({ generator: 'oxc', dtsOnly: true, oxc: { stripInternal: true } })],
+    checks: { bundlerTimings: false },
     output: {
       dir: directory,
       entryFileNames: ({ name }) => asCommonJs(name),

@@ -1,6 +1,6 @@
 /**
  * Common code of all dcache packages: assertions, invalid arguments, bytes and frames, time, randomness, and the
- * interfaces of loggers and collections. Imports no other package of the workspace.
+ * interfaces of loggers and collections. Imports no other package.
  *
  * ```ts
  * import { ByteReader, ByteWriter } from '#base';

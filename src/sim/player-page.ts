@@ -50,7 +50,6 @@ function round(ms: number): number {
   return Math.round(ms * 100) / 100;
 }
 
-/** These files are not compiled, so they are read from the source folder. */
 function fileOf(name: string): string {
   return readFileSync(new URL(`./page/${name}`, import.meta.url), 'utf8');
 }
