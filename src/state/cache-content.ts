@@ -74,6 +74,12 @@ const ok = (revision: number): Reply => ({ type: ReplyType.ok, revision });
  */
 export const renewalRevisionStep: number = 2 ** 36;
 
+/** The moment, in log time, at which a cluster continued after losing its majority. */
+export interface Renewal {
+  readonly atMs: number;
+  readonly keptKeys: boolean;
+}
+
 /**
  * The cost of expiring one hash field, where a key costs 1 and each log entry may spend `workBudget`. Part of the log
  * format: all nodes must use the same value.
@@ -100,6 +106,8 @@ export type ContentCommand =
 export class CacheContent implements Keyspace {
   store: Store;
   eviction: EvictionPolicy;
+  /** The last renewal that this node has applied itself. It is only for reports, and snapshots do not contain it. */
+  lastRenewal: Renewal | undefined;
   /**
    * The latest revision. Every applied write increases it by one, so no two writes have the same revision. A renewal
    * skips ahead by up to `renewalRevisionStep`.
@@ -244,9 +252,9 @@ export class CacheContent implements Keyspace {
         return swapDatabases(this, command);
       case CommandType.renew:
         this.store.clear();
-        return this.#skipLostRevisions();
+        return this.#skipLostRevisions({ keptKeys: false });
       case CommandType.salvage:
-        return this.#skipLostRevisions();
+        return this.#skipLostRevisions({ keptKeys: true });
       case CommandType.prepare:
         this.preparations.begin(this.store, command.key, command.update, this.stampMs);
         return ok(this.revision);
@@ -254,7 +262,8 @@ export class CacheContent implements Keyspace {
   }
 
   /** Continues past every revision that lost nodes may have issued, and makes watches and near caches start over. */
-  #skipLostRevisions(): Reply {
+  #skipLostRevisions({ keptKeys }: Pick<Renewal, 'keptKeys'>): Reply {
+    this.lastRenewal = { atMs: this.stampMs, keptKeys };
     this.revision += renewalRevisionStep - (this.revision % renewalRevisionStep);
     this.emitChange('replaced', noKey, this.revision);
     return ok(this.revision);

@@ -157,6 +157,10 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     return this.#content.eviction;
   }
 
+  get lastRenewal(): CacheContent['lastRenewal'] {
+    return this.#content.lastRenewal;
+  }
+
   /** The feature level that the log uses. */
   get level(): number {
     return this.#content.level;

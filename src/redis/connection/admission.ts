@@ -97,7 +97,7 @@ export function admitCommand(command: RespCommand | undefined, args: Arguments, 
       client.end();
       throw new RespError(`ERR this server does not accept HTTP; start it with ${settingName('http')}`);
     }
-    client.server.unknownCommands.add(name);
+    client.server.unknownCommands.add(name, client.usage);
     throw new UnknownCommandError(
       `ERR unknown command '${name}', with args beginning with: ${quoteFirstArguments(args)}`,
     );

@@ -26,6 +26,8 @@ export interface StarterHost {
   /** The request parser. `isStranger` is set until the client authenticates, and lowers the parser's size limits. */
   readonly reader: Pick<RespRequestReader, 'isStranger'>;
   readonly memory: ConnectionMemory;
+  /** Whether the statistics omit the current commands, as they do after `CLIENT NO-TOUCH`. */
+  readonly isUncounted: () => boolean;
   /** Returns true if the command must be skipped because its client has disconnected. May end the connection. */
   readonly dropIfDisconnected: (command: RespCommand) => boolean;
   /** See `SubscriptionSync.tryAdmit`. */
@@ -253,6 +255,7 @@ export class CommandStarter {
 
   /** A client with `CLIENT NO-TOUCH`, such as the web UI, appears in the statistics only when it changes something. */
   #isCounted(command: RespCommand, args: Arguments): boolean {
-    return !this.#host.client.isNoTouch || isForChanges(requiredPermission(command, args));
+    const isHidden = this.#host.client.isNoTouch || this.#host.isUncounted();
+    return !isHidden || isForChanges(requiredPermission(command, args));
   }
 }

@@ -110,7 +110,7 @@ export class RespConnection implements QuickConnection {
         this.client.failedAtMs = server.clock.monotonicMs();
       },
       (bytes) => {
-        this.client.usage.counts.sentBytes += bytes;
+        if (!this.#isUncounted) this.client.usage.counts.sentBytes += bytes;
       },
     );
     this.#replies = this.#output.replies;
@@ -159,8 +159,14 @@ export class RespConnection implements QuickConnection {
     });
   }
 
+  /** The in-process socket of an HTTP request sets this flag for commands that no application has sent. */
+  get #isUncounted(): boolean {
+    return (this.#socket as { readonly isUncounted?: boolean }).isUncounted === true;
+  }
+
   #createStarter(): CommandStarter {
     return new CommandStarter({
+      isUncounted: () => this.#isUncounted,
       client: this.client,
       steps: this.#steps,
       replies: this.#replies,
@@ -259,7 +265,7 @@ export class RespConnection implements QuickConnection {
   #receive(chunk: Uint8Array): void {
     if (this.#isEnding) return;
     this.#input.receivedBytes += chunk.length;
-    this.client.usage.counts.receivedBytes += chunk.length;
+    if (!this.#isUncounted) this.client.usage.counts.receivedBytes += chunk.length;
     this.#failedPipeline?.receive(this.#output.sender.waitingBytes > 0);
     this.#memory.noteProgress();
     this.#steps.noteInput();

@@ -1,5 +1,5 @@
 import type { Logger } from '#base';
-import { RespError } from '#protocol/commands';
+import { RespError, type Usage } from '#protocol/commands';
 import type { Metrics } from '../node/metrics.ts';
 
 /** Clients can send any name, so only this many are remembered and logged. */
@@ -19,11 +19,11 @@ export class UnknownCommands {
     this.#logger = logger;
   }
 
-  add(rawName: string): void {
+  add(rawName: string, usage?: Usage): void {
     const name = rawName.slice(0, 32).toUpperCase();
     // This error is expected: a Redis replica always tries PSYNC first, then falls back to SYNC.
     if (name === 'PSYNC') return;
-    this.#metrics.failed('resp', 'unknown-command');
+    this.#metrics.failed('resp', 'unknown-command', usage);
     if (this.#loggedNames.has(name) || this.#loggedNames.size === maxNames) return;
     this.#loggedNames.add(name);
     this.#logger.warn({ command: name }, 'a client sent an unknown command');

@@ -92,6 +92,7 @@ export class NodeDiagnostics implements Diagnostics {
       requests: this.#nodeContext.metrics,
       monotonicMs,
       uptimeSeconds: (monotonicMs - this.#startedAtMs) / 1_000,
+      recovery: report.recovery?.(),
       gossip: (name) => gossip.get(name),
     });
   }

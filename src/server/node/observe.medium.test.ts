@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
+import { connect } from 'node:net';
 import { afterEach, test } from 'node:test';
 import { utf8 } from '#base';
 import { FakeS3, until } from '#testing';
@@ -165,3 +167,25 @@ test("a value keeps its Content-Type, other protocols return only the value, and
   assert.equal(bare.headers.get('content-type'), 'application/octet-stream');
   assert.equal(bare.headers.get('content-security-policy'), null);
 });
+
+for (const [path, header, restBytes] of [
+  ['the fast path for writes', '', 1],
+  ['the general path', 'if-none-match: *\r\n', 1],
+  ['node:http, which takes over a long request', '', 300_000],
+] as const)
+  test(`the duration of an upload includes the wait for its body on ${path}`, async (context) => {
+    const server = await start();
+    const socket = connect(Number(server.rpcAddr.split(':')[1]), '127.0.0.1');
+    context.after(() => socket.destroy());
+    const write = `PUT /slow HTTP/1.1\r\nhost: localhost\r\n${header}content-length: ${1 + restBytes}\r\n\r\na`;
+    socket.write(`GET /-/live HTTP/1.1\r\nhost: localhost\r\n\r\n${write}`);
+    // The node reads the start of the write after it has replied to the first request.
+    await once(socket, 'data');
+    await (await fetch(at(server, '/-/live'))).text();
+    const realNow = performance.now.bind(performance);
+    context.mock.method(performance, 'now', () => realNow() + 900);
+    socket.write('b'.repeat(restBytes));
+    await once(socket, 'data');
+    const { ms } = await until('it is listed', () => server.overview().slowest.find(({ key }) => key === 'slow'));
+    assert.ok(ms >= 900, `${ms} ms`);
+  });

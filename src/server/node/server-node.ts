@@ -21,7 +21,7 @@ import { Lifecycle } from '../lifecycle/lifecycle.ts';
 import { SupersededError } from '../members/seniority.ts';
 import { waitUntilSafeToStop } from '../members/stop-wait.ts';
 import { AbandonedError } from '../members/takeover.ts';
-import { createReadinessCheck, reportOf } from '../observe/group-report.ts';
+import { createReadinessCheck, recoveryOf, reportOf } from '../observe/group-report.ts';
 import { ReadinessReporter } from '../observe/readiness-reporter.ts';
 import { causeAmong } from '../observe/slow-cause.ts';
 import type { ResolvedOptions } from '../settings/options.ts';
@@ -171,11 +171,16 @@ export class ServerNode {
 
   #createDiagnostics(context: ServerContext): NodeDiagnostics {
     const { localNode, group, backup } = this.member;
+    const { settings, metrics } = this.#nodeContext;
     return new NodeDiagnostics(this.#nodeContext, context, {
       isReady: () => group.serving.state === 'serving' && this.#pollReadiness(),
       servers: () => group.requests.servers(),
       cluster: () => localNode.log?.cluster,
-      report: () => ({ ...reportOf(group, localNode), backup: backup?.stats() }),
+      report: () => ({
+        ...reportOf(group, localNode),
+        backup: backup?.stats(),
+        recovery: () => recoveryOf(group, settings, metrics),
+      }),
       backupState: () => backup?.state(),
       store: () => group.stateMachine.store,
       apiServer: () => this.apiServer,

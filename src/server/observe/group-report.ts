@@ -4,7 +4,10 @@ import { canBeFull } from '#store';
 import type { Group } from '../group/group.ts';
 import type { LocalNode } from '../members/local-node.ts';
 import { hasDeadVoter } from '../members/standing.ts';
+import type { ResolvedOptions } from '../settings/options.ts';
+import type { RequestMetrics } from './metrics-requests.ts';
 import type { NodeReport } from './node-report.ts';
+import type { OverviewRecovery } from './overview.ts';
 import { isReady, type ServerStatus } from './status.ts';
 
 /**
@@ -69,6 +72,22 @@ function faultToleranceOf(group: Group, status: RaftStatus): ServerStatus['fault
   };
 }
 
+/** Describes for the web UI how this node reacts to a lost majority (`members/recovery.ts`), and when it last did. */
+export function recoveryOf(
+  { stateMachine: { eviction, lastRenewal }, quorum }: Group,
+  { inMemory, backup, lostMajority }: Pick<ResolvedOptions, 'inMemory' | 'backup' | 'lostMajority'>,
+  { writeLosses }: Pick<RequestMetrics, 'writeLosses'>,
+): OverviewRecovery {
+  const renewal = (keepsKeys: boolean) => (keepsKeys ? 'keep-keys' : 'reset');
+  const waits = !inMemory || lostMajority !== 'renew';
+  const action = waits ? 'wait' : backup ? 'restore-backup' : renewal(eviction === 'none');
+  const last: OverviewRecovery['last'] =
+    writeLosses.count > 0
+      ? { action: 'restore-backup', atMs: writeLosses.lastAtMs }
+      : lastRenewal && { action: renewal(lastRenewal.keptKeys), atMs: lastRenewal.atMs };
+  return { action, isInMemory: inMemory, fault: quorum.fault, last };
+}
+
 /** Builds a cluster member's report on its own state. */
 export function reportOf(group: Group, { log, rpcAddr, serf }: LocalNode): NodeReport {
   const { stateMachine } = group;
@@ -100,6 +119,6 @@ export function reportOf(group: Group, { log, rpcAddr, serf }: LocalNode): NodeR
     sessions: stateMachine.sessionCount,
     revision: stateMachine.revision,
     stampMs: stateMachine.stampMs,
-    gossip: () => new Map(group.membership.observeGossip().map(({ name, status }) => [name, status])),
+    gossip: () => new Map(group.membership.observeGossip().map((member) => [member.name, member])),
   };
 }

@@ -1,4 +1,5 @@
 import type { NodeStats } from './metrics-node.ts';
+import type { OverviewRecovery } from './overview.ts';
 import type { ServerStatus } from './status.ts';
 
 /** What a node knows about itself and its data. */
@@ -9,6 +10,8 @@ export interface NodeReport
   readonly serf: () => NodeStats['serf'];
   /** Undefined on a node that does not form a cluster. */
   readonly faultTolerance?: () => ServerStatus['faultTolerance'];
-  /** The status of each member in gossip, by name. */
-  readonly gossip: () => ReadonlyMap<string, string>;
+  /** Undefined on a node that does not form a cluster. */
+  readonly recovery?: () => OverviewRecovery;
+  /** The members in gossip, by name. */
+  readonly gossip: () => ReadonlyMap<string, { readonly status: string; readonly raftId: number }>;
 }

@@ -24,7 +24,9 @@ function members(progress: readonly Partial<MemberProgress>[]): readonly Overvie
     requests: new RequestMetrics(new SlowLog(0, new HandClock(), silentLogger)),
     monotonicMs: 0,
     uptimeSeconds: 0,
-    gossip: () => 'alive',
+    recovery: undefined,
+    // The name n3 now belongs to a node with another ID.
+    gossip: (name) => ({ status: 'alive', raftId: name === 'n3' ? 9 : names.indexOf(name) }),
   });
   return members;
 }
@@ -46,11 +48,18 @@ test('a leader shows which disks are full, and how far behind each member is', (
   );
   assert.deepEqual(
     seen.map(({ lagEntries }) => lagEntries),
-    [0, 3, 0, 10],
+    [0, 3, 0, undefined],
   );
 });
 
 test('a follower shows the same problems, but no lag', () => {
   const { problem, lagEntries } = members([])[1]!;
   assert.deepEqual([problem, lagEntries], ['disk full', undefined]);
+});
+
+test('a member that has restarted without its data is not alive', () => {
+  assert.deepEqual(
+    members([]).map(({ gossip }) => gossip),
+    ['alive', 'alive', 'restarted', 'alive'],
+  );
 });

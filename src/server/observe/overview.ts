@@ -1,5 +1,6 @@
 import type { ServerInfo } from '#protocol';
 import type { CallerUsage, SlowRequest, TokenUsage } from '#protocol/commands';
+import { renewalRevisionStep } from '#state';
 import type { MemberProblem } from '../health/health-report.ts';
 import type { NodeStats } from './metrics-node.ts';
 import type { RequestMetrics } from './metrics-requests.ts';
@@ -15,14 +16,28 @@ export interface OverviewMember {
   readonly isLeader: boolean;
   readonly isSelf: boolean;
   readonly voteStatus: string;
-  /** The member's gossip status, or undefined if it is not in the gossip pool. */
+  /**
+   * The member's gossip status, or undefined if it is not in the gossip pool. It is `restarted` if a node with this name
+   * is running, but has lost the member's data.
+   */
   readonly gossip: string | undefined;
-  /** How many entries the member's log is behind. Known only on the leader. */
+  /** How many entries the member's log is behind. Known only on the leader, once the member has replied to it. */
   readonly lagEntries: number | undefined;
   /** Whether the member's disk is too full to extend the log. A follower knows only its own state. */
   readonly isDiskFull: boolean | undefined;
   /** The problem that the leader has detected. Undefined for a healthy member. */
   readonly problem: MemberProblem | undefined;
+}
+
+/** What a cluster does when it loses its majority, and whether that has happened. */
+export interface OverviewRecovery {
+  /** What happens if a majority restarts without its data. With `wait`, the survivors wait for an operator. */
+  readonly action: 'keep-keys' | 'reset' | 'restore-backup' | 'wait';
+  readonly isInMemory: boolean;
+  /** Why no leader can be elected, once this node has logged that. */
+  readonly fault: string | undefined;
+  /** The latest such recovery whose time this node knows. */
+  readonly last: { readonly action: OverviewRecovery['action']; readonly atMs: number } | undefined;
 }
 
 /**
@@ -36,6 +51,12 @@ export interface Overview {
   readonly uptimeSeconds: number;
   readonly status: Omit<ServerStatus, 'servers'>;
   readonly members: readonly OverviewMember[];
+  /** Undefined on a node that does not form a cluster. */
+  readonly recovery: OverviewRecovery | undefined;
+  /** How often the cluster has continued after a majority lost its data. */
+  readonly renewals: number;
+  /** The Unix time of this response, in milliseconds. */
+  readonly wallMs: number;
   readonly requests: readonly {
     readonly protocol: string;
     readonly verb: string;
@@ -66,8 +87,9 @@ export interface OverviewSource {
   readonly requests: RequestMetrics;
   readonly monotonicMs: number;
   readonly uptimeSeconds: number;
-  /** Returns the status of a member in gossip, by name. */
-  readonly gossip: (name: string) => string | undefined;
+  readonly recovery: OverviewRecovery | undefined;
+  /** Returns what gossip knows of the node with this name. */
+  readonly gossip: (name: string) => { readonly status: string; readonly raftId: number } | undefined;
 }
 
 /** Assembles the web UI's data from the node's statistics and the memory usage of this process. */
@@ -80,14 +102,15 @@ export function buildOverview(source: OverviewSource): Overview {
   const describeMember = ({ id, raftId, rpcAddr, isLeader, voteStatus }: ServerInfo): OverviewMember => {
     const progress = raft?.status.progress.find((member) => member.id === raftId);
     const isSelf = id === status.id;
+    const seen = source.gossip(id);
     return {
       id,
       rpcAddr,
       isLeader,
       voteStatus,
       isSelf,
-      gossip: source.gossip(id),
-      lagEntries: progress && Math.max(0, raft!.status.lastIndex - progress.matchIndex),
+      gossip: seen?.status === 'alive' && seen.raftId !== raftId ? 'restarted' : seen?.status,
+      lagEntries: progress?.matchIndex ? Math.max(0, raft!.status.lastIndex - progress.matchIndex) : undefined,
       isDiskFull: isSelf ? status.isDiskFull : progress && progress.hasRoom === false,
       problem: problems?.get(raftId ?? 0),
     };
@@ -99,6 +122,9 @@ export function buildOverview(source: OverviewSource): Overview {
     uptimeSeconds: source.uptimeSeconds,
     status,
     members: servers.map(describeMember),
+    recovery: source.recovery,
+    renewals: Math.floor(status.revision / renewalRevisionStep),
+    wallMs: requests.slow.clock.wallMs(),
     requests: requests.series.map(({ protocol, verb, count, sumSeconds }) => ({ protocol, verb, count, sumSeconds })),
     totals: requestTotals(requests),
     errors: errorKinds.reduce((sum, { count }) => sum + count, 0),
@@ -115,6 +141,10 @@ export function buildOverview(source: OverviewSource): Overview {
     },
     slowest: requests.slow.slowest(),
     tokens: requests.usage.tokens(stats.grants ?? []),
-    callers: requests.usage.callers().slice(0, maxCallers),
+    // A caller without counted requests has only opened the web UI.
+    callers: requests.usage
+      .callers()
+      .filter((caller) => caller.requests > 0)
+      .slice(0, maxCallers),
   };
 }

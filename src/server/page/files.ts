@@ -5,7 +5,7 @@ const contentPolicy =
   "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 const modules =
-  'page session members activity dom format history chart errors key-groups value keys plain-keys redis redis-keys clients console'.split(
+  'page session members quorum activity dom format history chart errors key-groups value keys plain-keys redis redis-keys clients console'.split(
     ' ',
   );
 

@@ -6,7 +6,7 @@ import { after, before, type TestContext, test } from 'node:test';
 import { Redis } from 'ioredis';
 import type { Page } from 'playwright-core';
 import { eventually, temporaryDirectory } from '#testing';
-import { holds, open, screens, shots, skip } from '../support/browser.ts';
+import { holds, open, screens, shots, shows, skip } from '../support/browser.ts';
 import { Cluster, http, Node } from '../support/harness.ts';
 
 const options = { skip, timeout: 120_000 };
@@ -29,14 +29,6 @@ async function visit(context: TestContext, port = cluster.nodes[0]!.rpcPort, scr
   const opened = await open(context, screen);
   await opened.page.goto(`http://127.0.0.1:${port}/-/`);
   return opened;
-}
-
-/** Waits until the text of an element matches. The cells of a table are separated by tabs. */
-async function shows(page: Page, selector: string, expected: RegExp): Promise<void> {
-  const read = (): Promise<string> => page.locator(selector).last().innerText();
-  await eventually(`${selector} shows ${expected}`, async () => expected.test(await read())).catch(async () =>
-    assert.match(await read(), expected),
-  );
 }
 
 async function enter(page: Page, field: string, text: string): Promise<void> {
@@ -172,7 +164,11 @@ test('the page shows the clients of other nodes, what they wait for, and the err
   await page.click('#errors-link');
   await shows(page, '#errors', /\n1\s+Redis\s+unknown-command\s+A client sent/);
   await page.locator('#clients').scrollIntoViewIfNeeded();
-  await shows(page, '#clients', /2 on all nodes · 1 waiting.*<b>worker\twaiting for mail, ä, <img.*\tnode2\t.*BLPOP/s);
+  await shows(
+    page,
+    '#clients',
+    /2 on the nodes that responded · 1 waiting.*<b>worker\twaiting for mail, ä, <img.*\tnode2\t.*BLPOP/s,
+  );
   assert.equal(await page.locator('#clients img, #clients b').count(), 0);
   assert.ok((await page.evaluate<number>('document.documentElement.scrollWidth')) <= 375);
   if (shots) await page.screenshot({ path: join(shots, 'clients.png'), fullPage: true });
@@ -216,7 +212,7 @@ test('the page opens at a section, and its lists follow the console', options, a
   await page.click('#prefixes button:text("Refresh")');
   await shows(page, '#prefixes .head', /121 keys, counted exactly · as of/);
   await page.click('#sections a[href="#console"]');
-  await shows(page, '#clients', /on all nodes/);
+  await shows(page, '#clients', /on the nodes that responded/);
   const isOnScreen = (selector: string) =>
     holds(
       page,
@@ -242,6 +238,42 @@ test('the page opens at a section, and its lists follow the console', options, a
   await run(page, 'PING', /^The node did not respond/);
 });
 
+test('a console command keeps the open value, and shows its change', options, async (context) => {
+  await redis.set('open:key', 'before');
+  const { page, faults } = await visit(context);
+  await enter(page, '#pattern', 'open:');
+  await page.locator('#keys li button', { hasText: 'open:key' }).click();
+  await shows(page, '#keys .value', /before/);
+  await run(page, 'SET open:key after', /^OK$/);
+  await shows(page, '#keys .value', /after/);
+  await shows(page, '#keys [aria-current]', /^open:key$/);
+  assert.deepEqual(faults, []);
+});
+
+test('the page is not a busy caller, and a revoked token leaves nothing for the next one', options, async (context) => {
+  const file = join(temporaryDirectory('dcache-page-token-'), 'tokens');
+  await writeFile(file, 'may-read-and-write-1\nread may-only-read-key-2\n');
+  const node = (await Node.create('locked', ['--resp', '--auth-token-file', file])).start('--bootstrap');
+  context.after(() => node.kill());
+  await eventually('it is ready', async () => (await http(node.rpcPort, 'GET', '/-/ready')).status === 200);
+  const { page } = await visit(context, node.rpcPort);
+  await enter(page, '#token', 'may-read-and-write-1');
+  await page.click('#sections a[href="#clients"]');
+  await shows(page, '#clients', /on the nodes that responded/);
+  await run(page, 'NOSUCH secret-argument', /unknown command/);
+  // The only request is the unknown command. Its 38 bytes are all that was received.
+  await shows(page, '#addresses', /Sent\n127\.0\.0\.1\tline-1\tresp\t1\t1\t–\t38 B\t\d+ B\s*$/);
+  await writeFile(file, 'another-administrator-3\nread may-only-read-key-2\n');
+  node.signal('SIGHUP');
+  await shows(page, '#state', /^Locked$/);
+  await shows(page, '#login-error', /not valid/);
+  assert.doesNotMatch(await page.content(), /secret-argument/);
+  await enter(page, '#token', 'may-only-read-key-2');
+  await shows(page, '#state', /^Healthy$/);
+  await page.press('#command', 'ArrowUp');
+  assert.equal(await page.inputValue('#command'), '');
+});
+
 test('the console has the rights of the token', options, async (context) => {
   const folder = temporaryDirectory('dcache-page-token-');
   await writeFile(join(folder, 'tokens'), 'may-read-and-write-1\nread may-only-read-key-2\n');
@@ -254,7 +286,7 @@ test('the console has the rights of the token', options, async (context) => {
   await run(page, 'GET a', /^\(nil\)$/);
   await run(page, 'SET a 1', /^NOPERM/);
   await shows(page, '#keys [role=status]', /^0 keys$/);
-  await shows(page, '#clients', /on all nodes/);
+  await shows(page, '#clients', /on the nodes that responded/);
 });
 
 test('a healthy node with a million keys shows what fills its memory, and whole values', {

@@ -5,7 +5,7 @@ import { after, before, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import type { Page } from 'playwright-core';
 import { eventually, FakeS3, s3Env, temporaryDirectory } from '#testing';
-import { holds, open, screens, shots, skip } from '../support/browser.ts';
+import { holds, open, screens, shots, shows, skip } from '../support/browser.ts';
 import { Cluster, http, Node } from '../support/harness.ts';
 
 /** How long the page runs before the screenshots, in milliseconds. */
@@ -367,6 +367,27 @@ test('the page shows a key that contains markup as text', { skip, timeout: 120_0
   assert.deepEqual(faults, []);
 });
 
+test('on a phone, the columns of the slowest requests are apart and complete', { skip }, async (context) => {
+  const { page } = await open(context, screens[2]![1]);
+  await page.route('**/-/overview', async (route) => {
+    const request = { protocol: 'http', verb: 'set', key: 'user:1', ms: 123.4, bytes: 2_048, cause: 'upload' };
+    const slowest = [{ ...request, atMs: Date.now() - 590_000, address: '10.0.0.7:4100', token: 'shop' }];
+    await route.fulfill({ json: { ...(await (await route.fetch()).json()), slowest } });
+  });
+  await page.goto(`http://127.0.0.1:${cluster.nodes[0]!.rpcPort}/-/`);
+  await shows(page, '#slow', /9 min/);
+  const [duration, age] = await page.evaluate<
+    [{ right: number }, { left: number; right: number }]
+  >(`[3, 4].map((column) => {
+    const range = document.createRange();
+    range.selectNode(document.querySelector('#slow td:nth-child(' + column + ')').firstChild);
+    return range.getBoundingClientRect().toJSON();
+  })`);
+  if (shots) await page.locator('.slow').screenshot({ path: join(shots, 'slow-phone.png') });
+  assert.ok(age.left - duration.right >= 8, `${age.left - duration.right} pixels apart`);
+  assert.ok(age.right <= duration.right + (await page.locator('#slow td').last().boundingBox())!.width + 1);
+});
+
 test('the page reports that its node is down, and recovers with it', { skip, timeout: 180_000 }, async (context) => {
   const { page } = await open(context, { viewport: { width: 1280, height: 900 } });
   const node = cluster.nodes[2]!;
@@ -435,7 +456,8 @@ test('the page of a node with tokens is locked until a valid token is entered, a
   await state('Healthy');
   assert.ok(!page.url().includes('may-only-read'), 'nor does it get into the address');
   assert.equal(await text(page, 'user-name'), 'line-2 (read)');
-  assert.match(await text(page, 'callers'), /line-1\tadmin.*unused.*127\.0\.0\.1\tline-2\thttp/s);
+  assert.match(await text(page, 'callers'), /line-2\tread\t\t0\t.* ago/);
+  assert.match(await text(page, 'callers'), /line-1\tadmin.*unused/);
   assert.ok((await page.evaluate<number>('document.documentElement.scrollWidth')) <= 375);
   await page.click('#raw a[href$=status]');
   await page.waitForURL(/^blob:/);

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { after, before, type TestContext } from 'node:test';
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
@@ -54,4 +55,12 @@ export async function open(
 /** The expression is evaluated repeatedly from here, because the content security policy of the page forbids `eval`. */
 export function holds(page: Page, expression: string): Promise<unknown> {
   return eventually(expression, () => page.evaluate<boolean>(expression));
+}
+
+/** Waits until the text of an element matches. The cells of a table are separated by tabs. */
+export async function shows(page: Page, selector: string, expected: RegExp): Promise<void> {
+  const read = (): Promise<string> => page.locator(selector).last().innerText();
+  await eventually(`${selector} shows ${expected}`, async () => expected.test(await read())).catch(async () =>
+    assert.match(await read(), expected),
+  );
 }

@@ -63,6 +63,8 @@ export interface HttpExchange {
   beginWrite(): Caller;
   /** Closes the connection after its pending responses if it is older than `minAgeMs`. Call this before `respond`. */
   dismiss(minAgeMs: number): void;
+  /** How long the request's body had been arriving before this exchange was created, in milliseconds. */
+  readonly heldMs: number;
   /** Whether the whole request has arrived. */
   readonly isComplete: boolean;
   /** Reserves memory for a large response until the client has received it. */
@@ -100,6 +102,7 @@ export function partsOf(body: ResponseBody | undefined): Iterator<Uint8Array, vo
 
 /** Implements `HttpExchange` on top of `node:http`. */
 export class NodeExchange implements HttpExchange {
+  readonly heldMs: number;
   readonly #request: IncomingMessage;
   readonly #response: ServerResponse;
   readonly #resources: ClientResources;
@@ -117,7 +120,9 @@ export class NodeExchange implements HttpExchange {
     response: ServerResponse,
     resources: ClientResources,
     decideClose: (hasCloseHeader: boolean, isDismissed: boolean) => boolean = () => false,
+    heldMs = 0,
   ) {
+    this.heldMs = heldMs;
     this.#request = request;
     this.#response = response;
     this.#resources = resources;

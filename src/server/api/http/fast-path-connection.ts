@@ -15,9 +15,9 @@ export interface HttpFastPathOptions {
   readonly serve: (exchange: HttpExchange) => Promise<void>;
   /**
    * Takes over a connection that the fast path cannot serve. The socket is paused. `unparsedBytes` have already
-   * been pushed back into the socket.
+   * been pushed back into the socket. `heldMs` is how long the fast path has waited for the rest of that request.
    */
-  readonly handOver: (socket: Socket, unparsedBytes: Buffer | undefined) => void;
+  readonly handOver: (socket: Socket, unparsedBytes: Buffer | undefined, heldMs: number) => void;
   /** Closes a connection whose client stopped sending in the middle of a request. */
   readonly rejectTruncated: (socket: Socket) => void;
   /** Returns whether the fast path should serve a request. If not, the request is handed over. Default: always true. */
@@ -70,6 +70,7 @@ const noBytes = Buffer.alloc(0);
  * requests stay in the socket, because bytes cannot be pushed back once the socket has emitted `end`.
  */
 export class FastPathConnection implements HttpExchange, GetClient, SetClient {
+  heldMs = 0;
   readonly #socket: Socket;
   readonly #host: FastPathHost;
   readonly #writer: ResponseWriter;
@@ -252,6 +253,7 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
     const unparsedBytes = this.#partialRequest;
     this.#partialRequest = undefined;
     this.#isHandedOver = true;
+    const heldMs = this.#measureWait();
     this.#writer.flush();
     this.#host.forget(this);
     socket.off('data', this.#onData).off('drain', this.#onDrain).off('end', this.#onEnd);
@@ -261,7 +263,13 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
     this.#writer.releaseLater();
     socket.pause();
     if (unparsedBytes !== undefined) socket.unshift(unparsedBytes);
-    this.#host.options.handOver(socket, unparsedBytes);
+    this.#host.options.handOver(socket, unparsedBytes, heldMs);
+  }
+
+  /** Returns how long the incomplete request has been waiting for its rest, or 0 if there is none. */
+  #measureWait(): number {
+    const sinceMs = this.#host.waiting.get(this);
+    return sinceMs === undefined ? 0 : performance.now() - sinceMs;
   }
 
   /** Whether more requests are buffered in the socket. */
@@ -314,7 +322,9 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
       return this.#handOverFrom(bytes, at);
     const { method, end } = request;
     if (end > bytes.length) return this.#holdIncomplete(bytes, at);
+    this.heldMs = 0;
     if (this.#partialRequest !== undefined) {
+      if (request.bodyBytes > 0) this.heldMs = this.#measureWait();
       this.#partialRequest = undefined;
       this.#host.waiting.delete(this);
     }

@@ -96,6 +96,8 @@ export class HttpApi {
   readonly #maxTargetBytes: number;
   /** Connections that left the fast path in the middle of a request line. */
   readonly #socketsInRequestLine = new WeakSet<Duplex>();
+  /** How long the fast path has waited for the first request of a connection that it has handed over. */
+  readonly #heldMs = new WeakMap<Duplex, number>();
   /** Connections that have received their final response. */
   readonly #closingSockets = new WeakSet<Duplex>();
   /** The connections that `node:http` serves. */
@@ -135,7 +137,8 @@ export class HttpApi {
       ...options,
       idleMs,
       resources: this.#resources,
-      handOver: (socket, unparsedBytes) => {
+      handOver: (socket, unparsedBytes, heldMs) => {
+        if (heldMs > 0) this.#heldMs.set(socket, heldMs);
         if (unparsedBytes !== undefined && !unparsedBytes.includes('\n')) this.#socketsInRequestLine.add(socket);
         this.#nodeHttpSockets.add(socket);
         this.#server.emit('connection', socket);
@@ -259,8 +262,10 @@ export class HttpApi {
       connection.isClosing ||= (this.#isLeaving || isDismissed) && connection.newest === response;
       return connection.isClosing;
     };
+    const heldMs = mayWrite ? this.#heldMs.get(socket) : 0;
+    this.#heldMs.delete(socket);
     const serveNow = (): Promise<void> =>
-      this.#service.serve(new NodeExchange(request, response, this.#resources, decideClose));
+      this.#service.serve(new NodeExchange(request, response, this.#resources, decideClose, heldMs));
     const serve = (): Promise<void> => {
       connection.activeCount++;
       if (connection.activeCount <= maxConcurrentRequests) return serveNow();

@@ -60,6 +60,9 @@ interface Progress {
   uploadMs: number;
 }
 
+/** The web UI requests these paths by itself. They mark its token as used, but do not make it a busy caller. */
+const polledPaths: ReadonlySet<string> = new Set(['/-/overview', '/-/history', '/-/memory']);
+
 const allowAll = (): Grant => anonymousGrant;
 
 /**
@@ -83,7 +86,7 @@ export class HttpService {
   /** Serves one request. Never rejects. */
   async serve(exchange: HttpExchange): Promise<void> {
     const { metrics } = this.#options;
-    const startMs = metrics ? performance.now() : 0;
+    const startMs = metrics ? performance.now() - exchange.heldMs : 0;
     const progress: Progress = {
       id: metrics?.nextId(),
       headers: exchange.headers,
@@ -93,7 +96,7 @@ export class HttpService {
       error: undefined,
       receivedBytes: 0,
       sentBytes: 0,
-      uploadMs: 0,
+      uploadMs: exchange.heldMs,
     };
     let request: HttpRequest | undefined;
     try {
@@ -125,7 +128,8 @@ export class HttpService {
   sendWriteError(exchange: HttpExchange, thrown: unknown, startMs: number, key: Uint8Array, usage?: Usage): void {
     const error = this.#handleError(exchange, thrown, /* requestId */ undefined);
     const series = this.#series[exchange.method];
-    if (series) this.#options.metrics!.recordRequest(series, startMs, { key, error, usage, headers: exchange.headers });
+    const { headers, heldMs: uploadMs } = exchange;
+    if (series) this.#options.metrics!.recordRequest(series, startMs, { key, error, usage, headers, uploadMs });
   }
 
   /** Sends the error response, and logs the error if it is unexpected. Returns it as a `DcacheError`. */
@@ -152,7 +156,8 @@ export class HttpService {
     progress.usage = metrics && usageOf(metrics, exchange, grant.name);
     const request = confine(parsedRequest, grant);
     // The duration of these requests is not recorded, but they show that the token is in use.
-    if (progress.usage && (request.kind === 'internal' || request.kind === 'watch')) progress.usage.counts.requests++;
+    if (progress.usage && (request.kind === 'internal' || request.kind === 'watch'))
+      progress.usage.counts.requests += request.kind === 'internal' && polledPaths.has(request.path) ? 0 : 1;
     if ('unitWarning' in request) logUnitWarning(this.#options.logger, request.unitWarning);
     return request;
   }
@@ -249,7 +254,7 @@ async function awaitUpload(body: Promise<Uint8Array>, progress: Progress): Promi
   try {
     return await body;
   } finally {
-    progress.uploadMs = performance.now() - startMs;
+    progress.uploadMs += performance.now() - startMs;
   }
 }
 

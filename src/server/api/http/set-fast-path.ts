@@ -25,7 +25,7 @@ export interface HttpSetOptions
  * The connection that is waiting for a write's result. Exactly one of the two methods is called, after `tryWrite` has
  * returned.
  */
-export interface SetClient extends Pick<HttpExchange, 'beginWrite' | 'client' | 'connection'> {
+export interface SetClient extends Pick<HttpExchange, 'beginWrite' | 'client' | 'connection' | 'heldMs'> {
   onWritten(revision: number): void;
   /** Called if the write fails. Call `sendError` to send the error response. */
   onFailed(sendError: (exchange: HttpExchange) => void): void;
@@ -62,7 +62,7 @@ export class HttpSetFastPath {
     const { metrics, authorize, limits, handler } = this.#options;
     if (metrics?.tracesRequests || (method !== 'POST' && method !== 'PUT') || !this.#headerChecks.isEligible(lines))
       return false;
-    const startMs = metrics ? performance.now() : 0;
+    const startMs = metrics ? performance.now() - client.heldMs : 0;
     const parsedTarget = parsePlainTarget(target, limits.maxKeyBytes);
     if (parsedTarget === undefined) return false;
     const grant = plainGrant(plainRequest, parsedTarget, 'write', authorize);
@@ -112,7 +112,10 @@ export class HttpSetFastPath {
       this.#onError(error, client, startMs, key, usage);
       return;
     }
-    this.#options.metrics?.recordBatch(this.#series!, startMs, /* count */ 1, key, usage, bytes);
+    const { metrics } = this.#options;
+    const uploadMs = client.heldMs;
+    if (uploadMs > 0) metrics?.recordRequest(this.#series!, startMs, { key, usage, receivedBytes: bytes, uploadMs });
+    else metrics?.recordBatch(this.#series!, startMs, /* count */ 1, key, usage, bytes);
     client.onWritten(revision);
   }
 

@@ -18,6 +18,8 @@ const minYieldBytes = 65_536;
 export class InnerSocket extends Duplex {
   readonly remoteAddress: string | undefined;
   readonly remotePort: number | undefined;
+  /** While set, the statistics omit this connection's bytes, and its commands unless they change something. */
+  isUncounted = true;
   bytesRead = 0;
   bytesWritten = 0;
   onReplies: (chunk: Buffer) => Promise<unknown> | undefined = () => undefined;

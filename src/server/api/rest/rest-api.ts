@@ -34,6 +34,8 @@ export interface RestApiOptions {
   readonly authorize?: Authorize | undefined;
 }
 
+const noTouchCommand = encodeCommand(['CLIENT', 'NO-TOUCH', 'ON']);
+
 /**
  * Serves Redis commands over HTTP, using Upstash's REST protocol. Each request becomes an in-process Redis connection,
  * so it gets the same permissions, limits, ordering and metrics as any Redis client
@@ -111,6 +113,8 @@ export class RestApi {
         await sendCommands(socket, encodeCommand(words), reply);
         if (reply.error !== undefined) return respondWithError(exchange, reply.error);
       }
+      // The setup commands were not the client's. The web UI's polling is not counted either.
+      socket.isUncounted = commands.startsWith(noTouchCommand);
       await sendCommands(socket, commands, format, () => response.flush());
       if (!response.end())
         throw new DcacheError(

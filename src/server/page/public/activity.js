@@ -4,14 +4,8 @@ import { bytes, count, duration, percent, span } from './format.js';
 
 const ageOf = (atMs) => span(Math.max(0, (Date.now() - atMs) / 1_000));
 
-/** The node runs these commands before each of the page's own. */
-const setupVerbs = ['auth', 'select'];
-
 export function showSlowest({ slowest, token }) {
-  const rows = slowest
-    .filter(({ verb }) => !setupVerbs.includes(verb))
-    .slice(0, 7)
-    .map(slowRow);
+  const rows = slowest.slice(0, 7).map(slowRow);
   const note = token.role === 'write' ? 'This token cannot see the requests of other clients.' : 'No requests yet.';
   const noteCell = Object.assign(element('td', 'empty', note), { colSpan: 4 });
   byId('slow').replaceChildren(...(rows.length > 0 ? rows : [element('tr', '', noteCell)]));
@@ -27,7 +21,8 @@ function slowRow({ protocol, verb, key, ms, atMs, error, address, token, bytes: 
     cell(error ? 'failed' : '', request, token),
     cell('', key, address),
     cell('', duration(ms).join(' '), cause),
-    cell('', ageOf(atMs), bytes(size)),
+    // A phone has room for only one unit.
+    cell('', ageOf(atMs).split(' ', 2).join(' '), bytes(size)),
   );
 }
 
@@ -45,10 +40,10 @@ function countCells({ requests, errors, hits, misses, receivedBytes, sentBytes }
 }
 
 export function showCallers({ callers, tokens }) {
-  byId('callers').hidden = callers.length === 0;
+  byId('callers').hidden = callers.length === 0 && tokens.every(({ role }) => role === '');
   const callerRows = callers.map((caller) => [caller.host, caller.token, caller.protocol, ...countCells(caller)]);
   const callerColumns = { Address: '', Token: '', Protocol: '', ...countColumns };
-  update(byId('addresses'), callerRows, () => [table(callerColumns, callerRows)]);
+  update(byId('addresses'), callerRows, () => (callerRows.length > 0 ? [table(callerColumns, callerRows)] : []));
   const tokenRows = tokens
     .filter(({ role }) => role !== '')
     .map((token) => {

@@ -21,13 +21,15 @@ function stateOf(client) {
   return client.flags.includes('x') ? 'in a transaction' : '';
 }
 
-/** Lists the Redis clients of all nodes, blocked clients first. Polls only while the list is visible. */
+/** Lists the Redis clients of all nodes that respond, blocked clients first. Polls only while the list is visible. */
 export class Clients {
   #redis;
   #content;
   #status;
   #isVisible = false;
   #isPolling = false;
+  /** The names of the nodes that are known not to respond. */
+  #silentNodes = [];
 
   constructor(section, redis) {
     this.#redis = redis;
@@ -38,6 +40,13 @@ export class Clients {
       void this.#poll();
     });
     setInterval(() => void this.#poll(), intervalMs);
+  }
+
+  setMembers({ members, status }) {
+    const isSilent = ({ gossip, problem }) => gossip !== 'alive' || ['failed', 'not responding'].includes(problem);
+    const names = members.filter((member) => !member.isSelf && isSilent(member)).map(({ id }) => id);
+    // A node with an engine has no gossip, and so knows nothing about the others.
+    this.#silentNodes = status.faultTolerance ? [...names, ...status.faultTolerance.lostNodes] : [];
   }
 
   async #poll() {
@@ -59,7 +68,12 @@ export class Clients {
   }
 
   #show(clients) {
-    const summary = [`${count(clients.length)} on all nodes`, `${count(clients.filter(isWaiting).length)} waiting`];
+    // CLIENT LIST does not tell which nodes have replied, and the cluster needs seconds to notice a silent one.
+    const summary = [
+      `${count(clients.length)} on the nodes that responded`,
+      `${count(clients.filter(isWaiting).length)} waiting`,
+    ];
+    if (this.#silentNodes.length > 0) summary.push(`no response from ${this.#silentNodes.join(', ')}`);
     if (clients.length > maxRows) summary.push(`showing the first ${maxRows}`);
     this.#status.textContent = summary.join(' · ');
     const rows = clients
@@ -84,7 +98,7 @@ export class Clients {
       Command: 'code',
     };
     update(this.#content, Date.now(), () => [
-      rows.length > 0 ? table(columns, rows) : element('p', 'quiet', 'No clients are connected.'),
+      rows.length > 0 ? table(columns, rows) : element('p', 'quiet', 'No responding node has clients.'),
     ]);
   }
 }

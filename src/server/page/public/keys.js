@@ -24,6 +24,8 @@ export class KeySearch {
   #status;
   /** The current search. A late response to an earlier search is ignored. */
   #search;
+  /** The key whose value is shown. A late response for another key is ignored. */
+  #openKey;
 
   constructor(section, source) {
     this.#section = section;
@@ -48,15 +50,22 @@ export class KeySearch {
   begin(text, isPrefix = false) {
     const patterns = [`${text.replace(/[*?[\\]/g, '\\$&')}*`];
     if (!isPrefix && /[*?[]/.test(text)) patterns.splice(0, text.includes('*') ? 1 : 0, text);
-    this.#search = { text, isPrefix, patterns, seen: new Set() };
-    this.#list.replaceChildren();
+    this.#openKey = undefined;
     this.#value.replaceChildren(element('p', 'quiet', 'Choose a key to see its value.'));
-    void this.#loadMore();
+    this.#restart({ text, patterns });
   }
 
-  /** Repeats the current search, if there is one. */
+  /** Repeats the current search, if there is one, and reloads the open value. */
   refresh() {
-    if (this.#search) this.begin(this.#search.text, this.#search.isPrefix);
+    if (!this.#search) return;
+    this.#restart(this.#search.query);
+    if (this.#openKey) void this.#show(this.#openKey);
+  }
+
+  #restart(query) {
+    this.#search = { query, text: query.text, patterns: [...query.patterns], seen: new Set() };
+    this.#list.replaceChildren();
+    void this.#loadMore();
   }
 
   async #loadMore() {
@@ -91,21 +100,29 @@ export class KeySearch {
 
   #item(keyInfo) {
     const { key, type, items, size, ttlMs } = keyInfo;
-    const name = button(shown(key), () => void this.#show(keyInfo, name));
+    const name = button(shown(key), () => void this.#open(keyInfo, name));
+    if (key === this.#openKey?.key) name.setAttribute('aria-current', 'true');
     name.title = name.textContent;
     const kind = items === undefined ? [] : [`${type} · ${count(items)}`];
     const notes = [...kind, ...(ttlMs > 0 ? [`${span(ttlMs / 1_000)} left`] : [])].join(' · ');
     return element('li', '', name, element('span', '', notes), size && element('span', 'size', bytes(size)));
   }
 
-  async #show(keyInfo, name) {
+  async #open(keyInfo, name) {
     for (const item of this.#list.querySelectorAll('[aria-current]')) item.removeAttribute('aria-current');
     name.setAttribute('aria-current', 'true');
+    this.#openKey = keyInfo;
+    const title = await this.#show(keyInfo);
+    // On a narrow screen, the value is below the list.
+    if (title?.getBoundingClientRect().bottom > innerHeight) title.scrollIntoView({ block: 'center' });
+  }
+
+  /** Shows a value and returns its title, unless another key has been opened meanwhile. */
+  async #show(keyInfo) {
     const view = await this.#source.view(keyInfo).catch((error) => [element('p', 'quiet', error.message)]);
-    if (!name.isConnected || !name.hasAttribute('aria-current')) return;
+    if (keyInfo !== this.#openKey) return undefined;
     const title = element('h3', '', shown(keyInfo.key));
     this.#value.replaceChildren(title, ...view);
-    // On a narrow screen, the value is below the list.
-    if (title.getBoundingClientRect().bottom > innerHeight) title.scrollIntoView({ block: 'center' });
+    return title;
   }
 }

@@ -1,5 +1,6 @@
 import { byId, element, setText, update } from './dom.js';
 import { count, counted } from './format.js';
+import { isVoter } from './quorum.js';
 
 /** Whether an application serves the UI. If so, the browser probably cannot reach the addresses of the members. */
 const isMounted = new URL('.', import.meta.url).pathname !== '/-/';
@@ -9,23 +10,9 @@ export function warningsOf({ faultTolerance, warnings = [] }) {
   return [...new Set([...(faultTolerance?.warnings ?? []), ...warnings])];
 }
 
-const isVoter = ({ voteStatus }) => voteStatus === 'Voter';
+const gossipState = { alive: 'good', leaving: 'warn', left: 'warn', failed: 'bad', restarted: 'bad' };
 
-const gossipState = { alive: 'good', leaving: 'warn', left: 'warn', failed: 'bad' };
-
-function describeNoLeader(members) {
-  const voters = members.filter(isVoter);
-  const running = voters.filter(({ gossip }) => gossip === 'alive').length;
-  if (voters.length === 0) return 'This node has not joined a cluster, so its requests fail. Its log explains why.';
-  if (2 * running > voters.length)
-    return 'The cluster has no leader, so requests wait or fail. If this lasts, check that a majority of the voters can reach each other and have their data (docs/runbooks/lost-quorum.md).';
-  return (
-    `The quorum is lost: this node sees only ${running} of ${voters.length} voters running. Writes and consistent reads fail. ` +
-    'Start the missing nodes with their data. If they are permanently lost, follow docs/runbooks/lost-quorum.md.'
-  );
-}
-
-export function showMembers({ members, status, backup }) {
+export function showMembers({ members, status }) {
   setText(
     'leader',
     status.leader ? `${counted(members.length, 'member')}, led by ${status.leader}` : 'no leader is known',
@@ -45,7 +32,8 @@ export function showMembers({ members, status, backup }) {
       }
       const role = isLeader ? 'Leader' : isVoter(member) ? 'Follower' : 'Learner';
       item.append(stateDot(gossip, problem), name, element('span', `role ${role.toLowerCase()}`, role));
-      const address = element('span', 'addr', gossip && gossip !== 'alive' ? `${rpcAddr} · ${gossip}` : rpcAddr);
+      const state = gossip === 'restarted' ? 'restarted without its data' : gossip;
+      const address = element('span', 'addr', gossip && gossip !== 'alive' ? `${rpcAddr} · ${state}` : rpcAddr);
       if (problem && gossip === 'alive') address.append(' · ', element('span', 'problem', problem));
       item.append(address);
       // For a member that is down, the leader knows how far it lags, but not that it is up to date.
@@ -56,9 +44,6 @@ export function showMembers({ members, status, backup }) {
     ...lostNodes.map((name) => lostNode(name, status.leader)),
   ]);
   const { outage } = status.faultTolerance ?? {};
-  const fault = status.leader ? outage : backup?.isHandedOver ? undefined : describeNoLeader(members);
-  byId('outage').hidden = !fault;
-  setText('outage', fault ?? '');
   const warnings = warningsOf(status);
   update(byId('problems'), warnings, () => warnings.map((text) => element('p', 'notice', text)));
   const tolerated = status.leader && !outage ? status.faultTolerance?.toleratedFailures : undefined;

@@ -10,6 +10,7 @@ import { showKeyGroups } from './key-groups.js';
 import { KeySearch } from './keys.js';
 import { showMembers, warningsOf } from './members.js';
 import { PlainKeys } from './plain-keys.js';
+import { recentLossAgeMs, showQuorum } from './quorum.js';
 import { Redis } from './redis.js';
 import { RedisKeys } from './redis-keys.js';
 import { askForToken, fetchFromNode, hasToken, onToken, showUser } from './session.js';
@@ -60,6 +61,7 @@ function render(overview, atMs) {
   showTiles(overview, atMs);
   showCharts(atMs);
   showMembers(overview);
+  showQuorum(overview);
   showMemory(overview);
   showMemoryHint(overview);
   showBackup(overview);
@@ -68,6 +70,7 @@ function render(overview, atMs) {
   showUser(overview.token);
   showErrors(byId('errors'), overview.errorKinds);
   openTools(overview);
+  clients?.setMembers(overview);
   setText('entries', short(store.entries));
   byId('main').hidden = false;
   byId('main').classList.remove('stale');
@@ -80,7 +83,8 @@ function showCharts(atMs) {
   ratioChart.show(ratios, atMs, spansMs);
 }
 
-function showState({ status, members, backup }) {
+function showState(overview) {
+  const { status, members, backup } = overview;
   const failed = members.filter(({ gossip }) => gossip !== 'alive').length;
   const full = members.filter(({ problem }) => problem === 'disk full').length;
   const lost = status.faultTolerance?.lostNodes.length ?? 0;
@@ -94,6 +98,8 @@ function showState({ status, members, backup }) {
   else if (failed > 0) setStatus('warn', `${failed} of ${members.length} not alive`);
   else if (lost > 0) setStatus('warn', `${counted(lost, 'node')} lost`);
   else if (backup?.error) setStatus('warn', 'Backup failing');
+  else if (recentLossAgeMs(overview) !== undefined)
+    setStatus('warn', overview.recovery.last.action === 'reset' ? 'Restarted empty' : 'Writes may be missing');
   else if (warnings.length > 0) setStatus('warn', counted(warnings.length, 'warning'));
   else setStatus('good', 'Healthy');
 }
@@ -188,6 +194,8 @@ async function poll() {
   if (needsToken) {
     setStatus('warn', hasToken() ? 'Token rejected' : 'Locked');
     askForToken(`The node replied: ${(await response.text()).trim()}`);
+    // Reloading removes everything that the previous token has shown.
+    if (hasTools) location.reload();
     byId('main').hidden = true;
     return;
   }
@@ -228,6 +236,7 @@ for (const button of byId('spans').children)
   });
 
 let hasTools = false;
+let clients;
 /** The section that the user has asked for, until they scroll or click elsewhere. */
 let targetSection;
 
@@ -268,7 +277,7 @@ function openTools({ servesRedis }) {
   for (const id of ['database', 'type', 'clients', 'console', 'clients-link', 'console-link']) byId(id).hidden = false;
   const redis = new Redis(fetchFromNode, byId('database'));
   openKeys(new RedisKeys(redis, byId('type')), redis);
-  new Clients(byId('clients'), redis);
+  clients = new Clients(byId('clients'), redis);
   new Console(byId('console'), redis);
 }
 

@@ -4,6 +4,8 @@ import { byId, setText } from './dom.js';
 /** Request timeout, after which the page shows that the node is not responding. */
 const timeoutMs = 4_000;
 const storageKey = 'dcache-token';
+/** Keeps the reason for a rejection while the page reloads. */
+const reasonKey = 'dcache-rejection';
 const tokenFragment = '#token=';
 /** `fetch` throws for most other characters, and no token contains any. */
 const tokenPattern = /^[!-~]+$/;
@@ -39,13 +41,15 @@ export async function fetchFromNode(path, options = {}) {
 
 /** Shows the form with the reason why the node has rejected the token, and forgets that token. */
 export function askForToken(reason) {
-  setText('login-error', hasToken() ? reason : '');
+  if (hasToken()) sessionStorage.setItem(reasonKey, reason);
+  setText('login-error', sessionStorage.getItem(reasonKey) ?? '');
   sessionStorage.removeItem(storageKey);
   byId('login').hidden = false;
   byId('user').hidden = true;
 }
 
 export function showUser({ name, role }) {
+  sessionStorage.removeItem(reasonKey);
   byId('login').hidden = true;
   byId('user').hidden = !hasToken();
   setText('user-name', `${name} (${role})`);
