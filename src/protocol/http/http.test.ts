@@ -144,7 +144,7 @@ test('each reply gives a revision or the matching HTTP error', () => {
   refuses(
     () => checkReply({ type: ReplyType.full, revision: 0 }),
     'full',
-    /cannot evict any more keys; delete keys, or raise the limit with CONFIG SET maxmemory$/,
+    /cannot evict any more keys; delete keys, or raise the limit with CONFIG SET maxmemory\. .*--eviction s3fifo/,
   );
 });
 
