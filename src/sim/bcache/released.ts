@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { type Bcache, importBundle } from './bundle.ts';
 
 /** The commits of earlier versions. Their nodes and those of this version form one cluster during an upgrade. */
-const commits = { '0.10.0': 'fef6031a', '0.12.0': '0df8a862' } as const;
+const commits = { '0.10.0': 'fef6031a', '0.12.0': '0df8a862', '0.13.0': '970327fc' } as const;
 
 const git = (...args: string[]): Buffer =>
   execFileSync('git', args, { maxBuffer: 2 ** 28, stdio: ['ignore', 'pipe', 'ignore'] });

@@ -1,0 +1,114 @@
+import { SeededRandom } from '#base';
+import type { Cache, createCache, KeyvStore, Namespace, NamespaceOptions } from '#bcache';
+import { EventTime } from './bcache-event-time.ts';
+import { FaultyHub } from './bcache-faulty-hub.ts';
+
+/** A process, and the faults of its connection to the store. */
+export class Machine {
+  readonly id: string;
+  isKilled = false;
+  /** A tenth of the requests and replies take up to this time. */
+  worstDelayMs = 3;
+  /** Whether a tenth of the calls fail, before or after they take effect. */
+  hasErrors = false;
+  /** A hung connection runs the waiting calls when the outage ends, as a Redis client does. */
+  outage: { readonly kind: 'hang' | 'refuse'; readonly end: Promise<void> } | undefined;
+
+  constructor(id: string) {
+    this.id = id;
+  }
+}
+
+export interface PoolNode {
+  readonly machine: Machine;
+  readonly cache: Cache<unknown>;
+  /** Each value has the version of its database row. */
+  readonly rows: Namespace<{ readonly version: number }>;
+}
+
+export interface NodeOptions {
+  readonly create: typeof createCache;
+  readonly store: 'conditional' | 'plain' | 'none';
+  readonly rows: NamespaceOptions;
+  /** The error of the wall clock. */
+  readonly aheadMs: number;
+  readonly isAlone?: boolean;
+}
+
+/** The limit of the root namespace. `rows` gets its limits only after the start, so a new node must fetch it again. */
+export const rootMaxKeys = 8;
+
+const never = new Promise<never>(() => {});
+const logger = { debug() {}, info() {}, warn() {}, error() {} };
+
+/** The surroundings of some caches in virtual time: their network, and the store that they share. */
+export class Pool {
+  readonly time: EventTime = new EventTime();
+  readonly hub: FaultyHub;
+  /** The longest delay of a message, which is also how far the cluster times of two nodes can differ. */
+  readonly busDelayMs: number;
+  readonly #random: SeededRandom;
+  readonly #stored = new Map<string, { readonly text: string; readonly untilMs: number }>();
+  #startCount = 0;
+
+  constructor(seed: number) {
+    this.#random = new SeededRandom(seed);
+    this.busDelayMs = this.pick([2, 2, 20]);
+    this.hub = new FaultyHub(this.time, () => 1 + this.below(this.busDelayMs));
+  }
+
+  below(bound: number): number {
+    return this.#random.below(bound);
+  }
+
+  pick<const T>(items: readonly T[]): T {
+    return items[this.below(items.length)]!;
+  }
+
+  async start({ create, store, rows, aheadMs, isAlone = false }: NodeOptions): Promise<PoolNode> {
+    const machine = new Machine(`n${this.#startCount++}`);
+    const cache = await create({
+      clock: this.time.clock(aheadMs, () => !machine.isKilled),
+      random: new SeededRandom(this.below(2 ** 31)),
+      maxKeys: rootMaxKeys,
+      logger,
+      ...(!isAlone && { bus: this.hub.bus(machine.id) }),
+      ...(store !== 'none' && { store: this.#connect(machine, store === 'conditional') }),
+    });
+    const node = { machine, cache, rows: cache.namespace<{ version: number }>('rows', rows) };
+    await cache.ready();
+    return node;
+  }
+
+  #connect(machine: Machine, isConditional: boolean): KeyvStore {
+    const read = (key: string): string | undefined => {
+      const entry = this.#stored.get(key);
+      return entry !== undefined && entry.untilMs > this.time.nowMs ? entry.text : undefined;
+    };
+    const write = (key: string, text: string, ttl = Infinity): true => {
+      this.#stored.set(key, { text, untilMs: this.time.nowMs + ttl });
+      return true;
+    };
+    const swap = (key: string, expected: string | undefined, text: string, ttl?: number) =>
+      this.#call(machine, () => (read(key) === expected ? write(key, text, ttl) : read(key)));
+    return {
+      get: (key) => this.#call(machine, () => read(key)),
+      set: (key, text, ttl) => this.#call(machine, () => write(key, text, ttl)),
+      delete: (key) => this.#call(machine, () => this.#stored.delete(key)),
+      ...(isConditional && { swap }),
+    };
+  }
+
+  async #call<T>(machine: Machine, apply: () => T): Promise<T> {
+    if (machine.isKilled) return never;
+    const travel = (): Promise<void> => this.time.sleep(this.below(this.below(10) === 0 ? machine.worstDelayMs : 3));
+    const loss = machine.hasErrors && this.below(10) === 0 ? this.pick(['request', 'reply']) : undefined;
+    await travel();
+    if (machine.outage?.kind === 'hang') await machine.outage.end;
+    if (machine.outage?.kind === 'refuse' || loss === 'request') throw new Error('the store has failed');
+    const result = apply();
+    await travel();
+    if (loss === 'reply') throw new Error('the reply was lost');
+    return machine.isKilled ? never : result;
+  }
+}

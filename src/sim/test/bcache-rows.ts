@@ -1,0 +1,281 @@
+import type { createCache, NamespaceOptions } from '#bcache';
+import { type NodeOptions, Pool, type PoolNode, rootMaxKeys } from './bcache-pool.ts';
+
+/** Each seed has one of these faults. `mixed` combines four, and `upgrade` is a rolling deployment from a release. */
+const faultNames = [
+  'none',
+  'slow',
+  'errors',
+  'outage',
+  'partition',
+  'restarts',
+  'kills',
+  'clocks',
+  'mixed',
+  'no-store',
+] as const;
+type Fault = (typeof faultNames)[number] | 'upgrade';
+type Method = 'set' | 'short set' | 'delete' | 'refresh' | 'update' | 'tag' | 'prefix';
+
+export interface Finding {
+  /** `older` and `missing` concern a row. `other` is a wrong count, a call that hangs, or an exceeded limit. */
+  readonly kind: 'older' | 'missing' | 'other';
+  readonly text: string;
+}
+
+export interface RowsOptions {
+  readonly create: typeof createCache;
+  /** If given, the pool starts with this release, and upgrades to `create` node by node. */
+  readonly released?: typeof createCache;
+  /** Default `conditional`. */
+  readonly store?: 'conditional' | 'plain';
+}
+
+interface Row {
+  readonly version: number;
+  readonly method?: Method;
+  readonly writer?: PoolNode;
+  /** Where the manual promises nothing, because a stopped node may not have passed the change on. */
+  exemption?: 'store' | 'everywhere';
+}
+
+const keys = Array.from({ length: 60 }, (_, i) => `g${i >> 1}:k${i}`);
+const tagOf = (key: string): string => key.split(':')[0]!;
+const changes: readonly Method[] = [
+  ...(['set', 'set', 'set', 'set', 'set', 'set', 'set', 'short set', 'delete', 'delete', 'delete'] as const),
+  ...(['refresh', 'refresh', 'update', 'update', 'tag', 'prefix'] as const),
+];
+const maxFlushMs = 10_000;
+const maxFillMs = 35_000;
+/** 0.13.0 keeps its promises only for the calls on a key that are this far apart. */
+const releasedGapMs = 150;
+
+/**
+ * A database changes while two to four nodes cache it. Afterwards, no node and no store may have an older row, the value
+ * of each `set` must be there, counters must add up, all calls must have ended, and the limits must hold.
+ */
+export class Rows {
+  readonly #pool: Pool;
+  readonly #options: RowsOptions;
+  readonly #faults: readonly Fault[];
+  readonly #store: NodeOptions['store'];
+  readonly #namespace: NamespaceOptions;
+  /** Writes that are closer together than the nodes' cluster times are concurrent, so either could win. */
+  readonly #timeErrorMs: number;
+  readonly #activeMs: number;
+  readonly #rows = new Map<string, Row>(keys.map((key) => [key, { version: 0 }]));
+  /** When the rows with a tag may change again. */
+  readonly #busyUntilMs = new Map<string, number>();
+  readonly #nodes: PoolNode[] = [];
+  readonly #findings: Finding[] = [];
+  #increments = 0;
+  #isCountExact: boolean;
+
+  constructor(seed: number, options: RowsOptions) {
+    const pool = new Pool(seed);
+    this.#pool = pool;
+    this.#options = options;
+    const fault = options.released === undefined ? faultNames[seed % faultNames.length]! : 'upgrade';
+    this.#faults =
+      fault === 'mixed'
+        ? ['slow', 'clocks', pool.pick(['restarts', 'kills']), pool.pick(['errors', 'outage', 'partition'])]
+        : [fault];
+    this.#store = fault === 'no-store' ? 'none' : (options.store ?? 'conditional');
+    this.#isCountExact = this.#store !== 'none';
+    const limits = pool.pick([{ maxKeys: 6 }, { maxBytes: 800 }, { maxKeys: 1_000 }, { maxKeys: 1_000 }]);
+    const mode = pool.pick(['replicate', 'replicate', 'invalidate']);
+    this.#namespace = { mode, ...(this.#store === 'none' ? { maxKeys: 1_000 } : limits) };
+    this.#timeErrorMs = 3 + (this.#has('clocks') ? pool.busDelayMs : 0);
+    this.#activeMs = fault === 'upgrade' ? 4_000 : pool.pick([1_500, 4_000]);
+  }
+
+  run(): Promise<Finding[]> {
+    return this.#pool.time.run(this.#story());
+  }
+
+  async #story(): Promise<Finding[]> {
+    const pool = this.#pool;
+    const { time } = pool;
+    for (let count = 2 + pool.below(3); count > 0; count--) await this.#join(this.#options.released);
+    await time.sleep(100);
+    const calls: Promise<unknown>[] = [this.#disturb(), this.#deploy()];
+    const gapMs = pool.pick([6, 15, 40]);
+    for (const startMs = time.nowMs; time.nowMs < startMs + this.#activeMs; await time.sleep(pool.below(gapMs)))
+      calls.push(this.#act(pool.pick(this.#nodes), (time.nowMs - startMs) / this.#activeMs));
+    await Promise.all(calls);
+    for (const { machine } of this.#nodes) Object.assign(machine, { worstDelayMs: 3, hasErrors: false });
+    await time.sleep(this.#has('kills', 'outage') ? 35_000 : 12_000);
+    for (const node of this.#nodes)
+      if (!(await this.#within(maxFlushMs, node, node.cache.flush())) || node.cache.stats().storePending > 0)
+        this.#report('other', `${node.machine.id} has not finished its writes`);
+    for (const node of this.#nodes) await this.#check(node);
+    for (const node of this.#nodes.splice(0)) await node.cache.close();
+    if (this.#store === 'none') return this.#findings;
+    const restarted = await this.#start(this.#options.create, /* isAlone */ true);
+    await this.#check(restarted);
+    await restarted.cache.close();
+    return this.#findings;
+  }
+
+  #start(create: typeof createCache, isAlone: boolean): Promise<PoolNode> {
+    const aheadMs = this.#has('clocks') ? this.#pool.pick([0, 7, 150, 3_600_000, -3_600_000]) : 0;
+    return this.#pool.start({ create, store: this.#store, rows: this.#namespace, aheadMs, isAlone });
+  }
+
+  async #join(create = this.#options.create): Promise<void> {
+    const node = await this.#start(create, /* isAlone */ false);
+    // The peers adopt a clock that is slightly ahead only with the next exchange of positions.
+    if (this.#has('clocks')) await node.cache.flush({ peers: true }).then(() => this.#pool.time.sleep(1_500));
+    if (!this.#has('none', 'upgrade'))
+      node.machine.worstDelayMs = this.#has('slow') ? this.#pool.pick([20, 300, 1_500]) : 40;
+    node.machine.hasErrors = this.#has('errors');
+    this.#nodes.push(node);
+  }
+
+  /** Makes one call. The busy keys move on with `progress`, so that later writes do not hide the result of a race. */
+  async #act(node: PoolNode, progress: number): Promise<unknown> {
+    const pool = this.#pool;
+    const dice = pool.below(100);
+    const isSpread = dice < 15 || this.#has('upgrade');
+    const key = isSpread ? pool.pick(keys) : keys[Math.floor(progress * (keys.length - 2)) + pool.below(2)]!;
+    if (dice >= 54) return this.#exclusively(key, () => this.#change(node, key, pool.pick(changes)));
+    if (dice >= 50) {
+      this.#increments++;
+      return node.cache.increment('count');
+    }
+    if (dice >= 48) return this.#within(maxFlushMs, node, node.cache.flush());
+    const read = (): Promise<boolean> => {
+      if (dice < 35) return this.#fill(node, key, /* forceRefresh */ false);
+      return this.#within(maxFlushMs, node, dice < 44 ? node.rows.async.get(key) : node.rows.async.touch(key, '1d'));
+    };
+    return this.#has('upgrade') ? this.#exclusively(key, read) : read();
+  }
+
+  /** Runs `call`, unless a concurrent one concerns the key's tag. */
+  async #exclusively(key: string, call: () => Promise<unknown>): Promise<void> {
+    const { time } = this.#pool;
+    if (time.nowMs < (this.#busyUntilMs.get(tagOf(key)) ?? 0)) return;
+    this.#busyUntilMs.set(tagOf(key), Infinity);
+    await call();
+    this.#busyUntilMs.set(tagOf(key), time.nowMs + (this.#has('upgrade') ? releasedGapMs : this.#timeErrorMs));
+  }
+
+  async #change(node: PoolNode, key: string, method: Method): Promise<void> {
+    if (method === 'update' && this.#namespace.mode === 'invalidate') return;
+    const { rows } = node;
+    const tags = [tagOf(key)];
+    for (const other of method === 'tag' || method === 'prefix' ? keys : [key])
+      if (tagOf(other) === tags[0])
+        this.#rows.set(other, { version: this.#rows.get(other)!.version + 1, method, writer: node });
+    const { version } = this.#rows.get(key)!;
+    if (method === 'set') rows.set(key, { version }, { tags });
+    else if (method === 'short set') rows.set(key, { version }, { tags, ttl: '200ms' });
+    else if (method === 'delete') rows.delete(key);
+    else if (method === 'tag') rows.invalidateTags(tags);
+    else if (method === 'prefix') rows.deletePrefix(`${tags[0]}:`);
+    else {
+      const update = (): Promise<unknown> => rows.update(key, () => ({ version }), { tags, ttl: '1d' });
+      const call = method === 'update' ? this.#within(maxFillMs, node, update()) : this.#fill(node, key, true);
+      if ((await call) && this.#nodes.includes(node)) return;
+      // The application deletes a row that it could not refresh.
+      await this.#pool.time.sleep(this.#timeErrorMs);
+      await this.#change(this.#pool.pick(this.#nodes), key, 'delete');
+    }
+  }
+
+  #fill(node: PoolNode, key: string, forceRefresh: boolean): Promise<boolean> {
+    const pool = this.#pool;
+    const query = async (): Promise<{ version: number }> => {
+      await pool.time.sleep(this.#timeErrorMs + pool.below(10));
+      const { version } = this.#rows.get(key)!;
+      await pool.time.sleep(pool.pick([0, 2, 10, 80]));
+      if (pool.below(15) === 0) throw new Error('the database is down');
+      return { version };
+    };
+    const call = node.rows.getOrSet(key, query, { ttl: '1d', tags: [tagOf(key)], forceRefresh });
+    return this.#within(maxFillMs, node, call);
+  }
+
+  /** Returns whether a call has succeeded, and reports it if it does not end in time. */
+  #within(limitMs: number, { machine }: PoolNode, call: Promise<unknown>): Promise<boolean> {
+    return new Promise((resolve) => {
+      const cancel = this.#pool.time.after(limitMs, () => {
+        if (!machine.isKilled) this.#report('other', `a call on ${machine.id} has taken over ${limitMs} ms`);
+        resolve(false);
+      });
+      void Promise.allSettled([call]).then(([{ status }]) => {
+        cancel();
+        resolve(status === 'fulfilled');
+      });
+    });
+  }
+
+  async #disturb(): Promise<void> {
+    const pool = this.#pool;
+    await pool.time.sleep(pool.below(this.#activeMs));
+    if (this.#has('partition')) {
+      pool.hub.cut(pool.pick(this.#nodes).machine.id);
+      await pool.time.sleep(pool.pick([500, 4_000, 12_000]));
+      pool.hub.heal();
+    } else if (this.#has('outage')) {
+      const victims = pool.pick([[...this.#nodes], [pool.pick(this.#nodes)]]);
+      const outage = { kind: pool.pick(['hang', 'refuse']), end: pool.time.sleep(pool.pick([300, 3_000, 20_000])) };
+      for (const { machine } of victims) machine.outage = outage;
+      await outage.end;
+      for (const { machine } of victims) machine.outage = undefined;
+    }
+  }
+
+  /** Replaces the nodes one by one. */
+  async #deploy(): Promise<void> {
+    if (!this.#has('restarts', 'kills', 'no-store', 'upgrade')) return;
+    for (const node of [...this.#nodes]) {
+      await this.#pool.time.sleep(this.#pool.below(this.#activeMs / 2));
+      await this.#join();
+      this.#nodes.shift();
+      await this.#stop(node);
+    }
+  }
+
+  async #stop(node: PoolNode): Promise<void> {
+    if (this.#has('kills')) {
+      await this.#pool.time.sleep(1);
+      node.machine.isKilled = true;
+      this.#pool.hub.kill(node.machine.id);
+    } else await this.#within(maxFlushMs, node, node.cache.close());
+    if (node.cache.stats().storePending === 0 && !this.#has('partition')) return;
+    this.#isCountExact = false;
+    // Any node may have coordinated an update.
+    for (const row of this.#rows.values())
+      if (row.writer === node || row.method === 'update')
+        row.exemption = this.#has('partition') ? 'everywhere' : 'store';
+  }
+
+  async #check(node: PoolNode): Promise<void> {
+    const { machine, cache, rows } = node;
+    const isKept = this.#store !== 'none' || this.#namespace.mode === 'replicate';
+    for (const [key, { version, method, writer, exemption }] of this.#rows) {
+      if (exemption === 'everywhere' || (exemption === 'store' && !this.#nodes.includes(node))) continue;
+      const found = (await rows.async.get(key))?.version;
+      const text = `${machine.id} has version ${found} of ${key}, not ${version} (${method} on ${writer?.machine.id})`;
+      if (found !== undefined && found < version) this.#report('older', text);
+      if (found === undefined && method === 'set' && exemption === undefined && isKept) this.#report('missing', text);
+    }
+    const count = Number((await cache.async.get('count')) ?? 0);
+    if (count > this.#increments || (this.#isCountExact && count < this.#increments))
+      this.#report('other', `${machine.id} has counted ${count}, not ${this.#increments}`);
+    const { maxKeys = Infinity, maxBytes = Infinity } = this.#namespace;
+    const { namespaces, fillsInFlight } = cache.stats();
+    const { keys: keyCount, bytes } = rows.stats();
+    if (keyCount > maxKeys || bytes > Number(maxBytes) || namespaces['']!.keys > rootMaxKeys || fillsInFlight > 0)
+      this.#report('other', `${machine.id} exceeds a limit`);
+  }
+
+  #has(...faults: readonly Fault[]): boolean {
+    return faults.some((fault) => this.#faults.includes(fault));
+  }
+
+  #report(kind: Finding['kind'], text: string): void {
+    this.#findings.push({ kind, text: `${text}; ${this.#faults}, ${JSON.stringify(this.#namespace)}` });
+  }
+}
