@@ -30,6 +30,8 @@ export interface SourcesOptions extends RetriesOptions {
 const never = (): boolean => false;
 /** The weight of the latest filler duration in the moving average. */
 const latestFillWeight = 1 / 8;
+/** A duration above 0 marks a value as this node's fill, which it may have to withdraw (`withdraw.ts`). */
+const minFillMs = 1e-6;
 
 /** One call of `getOrSet`. */
 export interface Fill<V> {
@@ -298,8 +300,7 @@ export class Sources {
       flight.invalidationsAtStart = this.invalidations;
       // Even an older deletion outdates the result if this node learned of it during the fill, because the filler may
       // have read the deleted value.
-      const hasLearnedOfDeletion = (): boolean =>
-        replica.store.deletions.hasLearnedAfter(startedAtMs, space, key, call.tags);
+      const hasLearnedOfDeletion = (): boolean => activeFill.hasLearnedOfDeletion(call.tags);
       flight.isOverwritten = () =>
         replica.store.classify(space, key, version, call.tags) === 'outdated' || hasLearnedOfDeletion();
       this.fills++;
@@ -328,7 +329,7 @@ export class Sources {
       isStored =
         !hasLearnedOfDeletion() &&
         !flight.dependsOnOutdated &&
-        replica.fillHeld(space, key, cacheValue, write, startStamp, fillMs);
+        replica.fillHeld(space, key, cacheValue, write, startStamp, Math.max(fillMs, minFillMs));
       if (isStored) flight.isOverwritten = never;
       this.#retries.recordSuccess(space.name, key);
       // If a newer value has won, the waiting nodes get that one.

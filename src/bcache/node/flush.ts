@@ -1,6 +1,6 @@
 import { ArgumentError, checkKnownOptions, type Known, show } from '#base';
 import { type Duration, toTimerMs } from '../arguments/duration.ts';
-import { hasApplied, knownUpdates } from '../core/replication/confirmation.ts';
+import { hasApplied, hasReceived, knownUpdates, reportedUpdates } from '../core/replication/confirmation.ts';
 import { inNextTurn } from '../time/turn.ts';
 import { type ChangeNotifier, withTimeout } from '../time/wait.ts';
 import { transportClock } from '../time/waking-clock.ts';
@@ -46,37 +46,44 @@ export async function flushChanges(source: FlushSource, timeoutMs: number | unde
 }
 
 /**
- * Asks each peer for its positions until they cover the updates that this node knows now. Nodes exchange positions in
- * any case, so this works with peers of every release.
+ * Asks each peer for its positions until they cover the updates that this node knows now, and then until they cover
+ * what the peers had at that point. Nodes exchange positions in any case, so this works with peers of every release.
  */
 async function confirm(source: FlushSource, timeoutMs: number): Promise<boolean> {
   const { network, replica } = source;
   const { replicator } = replica;
   if (network.isCutOff) return false;
   const clock = transportClock(source.options.clock);
-  const updates = knownUpdates(replicator);
-  const unconfirmedPeers = new Set(network.peers);
+  const { peers } = network;
+  let updates = knownUpdates(replicator);
+  // A peer that has shut down serves no more reads. A failed one may only be unreachable.
+  const unconfirmedPeers = (): string[] =>
+    peers.filter((peer) => !hasApplied(replicator, peer, updates) && !network.hasLeft(peer));
   let isWaiting = true;
+  let isConfirmed = false;
   let cancelRepeat = (): void => {};
   const ask = (repeatMs: number): void => {
+    cancelRepeat();
     cancelRepeat = clock.after(repeatMs, () => ask(Math.min(2 * repeatMs, maxRepeatMs)));
     source.run(() => {
-      for (const peer of unconfirmedPeers) replicator.connected(peer);
+      for (const peer of unconfirmedPeers()) replicator.connected(peer);
     });
   };
-  const waitForPeers = async (): Promise<void> => {
+  const waitUntil = async (isDone: () => boolean): Promise<boolean> => {
+    if (!isDone()) ask(firstRepeatMs);
     while (isWaiting && !source.isClosed) {
-      // A peer that has shut down serves no more reads. A failed one may only be unreachable.
-      for (const peer of unconfirmedPeers)
-        if (hasApplied(replicator, peer, updates) || network.hasLeft(peer)) unconfirmedPeers.delete(peer);
-      if (unconfirmedPeers.size === 0) return;
+      if (isDone()) return true;
       await source.changes.next();
     }
+    return false;
   };
-  const confirmation = waitForPeers();
-  ask(firstRepeatMs);
-  await withTimeout(clock, timeoutMs, confirmation);
+  const waitForPeers = async (): Promise<void> => {
+    if (!(await waitUntil(() => unconfirmedPeers().length === 0))) return;
+    updates = reportedUpdates(replicator);
+    isConfirmed = await waitUntil(() => unconfirmedPeers().length === 0 && hasReceived(replicator, updates));
+  };
+  await withTimeout(clock, timeoutMs, waitForPeers());
   isWaiting = false;
   cancelRepeat();
-  return unconfirmedPeers.size === 0;
+  return isConfirmed;
 }

@@ -1,5 +1,4 @@
 import type { Limits } from '../core/memory/budget.ts';
-import type { Change } from '../core/record/change.ts';
 import type { ReplicatorOptions } from '../core/replication/context.ts';
 import type { StoreOptions } from '../core/store/store.ts';
 import type { EvictionName } from '../eviction/policies.ts';
@@ -21,6 +20,4 @@ export interface ReplicaOptions
   readonly isShared: boolean;
   /** Monotonic milliseconds for reads between two calls of `advance`. Default: the time of the last `advance`. */
   readonly now?: (deadlineMs?: number) => number;
-  /** Called with the complete record after this node has stored a value or deleted a key. */
-  readonly onWrite?: ((change: Change) => void) | undefined;
 }

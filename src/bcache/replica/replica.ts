@@ -46,6 +46,8 @@ export interface RunningFill {
   readonly stamp: number;
   /** Lets peers accept the result despite its old stamp (`certainty.ts`). Call it just before storing the result. */
   vouch(): void;
+  /** Whether this node has learned since the start that the key or one of these tags was deleted, whatever the stamp. */
+  hasLearnedOfDeletion(tags: readonly string[]): boolean;
   /** Stops watching the key. Call it once, after the result was stored or the fill has failed. */
   end(): void;
 }
@@ -194,11 +196,18 @@ export class Replica {
     // The number of updates so far, from which `vouch` can tell how many have happened during the fill.
     const { updates } = replicator;
     const stamp = replicator.stamp();
-    const end = this.store.deletions.hashedTombstones.fills.begin(keyHash(space.name, key), stamp);
+    const { deletions } = this.store;
+    const { fills } = deletions.hashedTombstones;
+    const hash = keyHash(space.name, key);
+    const end = fills.begin(hash, stamp);
     const vouch = (): void => {
       if (space.mode === 'replicate') replicator.vouch(updates);
     };
-    return { stamp, vouch, end };
+    const wasKeyDeleted = fills.deletionCheck(hash, stamp);
+    const { lastSequence } = deletions;
+    const hasLearnedOfDeletion = (tags: readonly string[]): boolean =>
+      wasKeyDeleted() || deletions.hasLearnedAfter(lastSequence, space, key, tags);
+    return { stamp, vouch, end, hasLearnedOfDeletion };
   }
 
   /**
@@ -227,6 +236,7 @@ export class Replica {
     if (verdict === 'unknown') this.store.uncertain++;
     if (verdict !== 'newer') return false;
     if (this.store.counters.hides(space, key, startStamp, () => cacheValue.value)) return false;
+    if (fillMs > 0) this.store.latestFillStamp = Math.max(this.store.latestFillStamp, startStamp);
     this.#putAndPublish(space, key, cacheValue, options, version, fillMs);
     return true;
   }
@@ -334,8 +344,10 @@ export class Replica {
     if (counter !== undefined)
       return this.#recoverCounter({ ...record, tags: encodeCounterTags(counter, record.tags) });
     const stored = this.store.recover(record);
+    // In `invalidate` mode, a fill or renewal never becomes an update, so no flush must wait for it.
+    const isUpdate = record.dot === record.stamp || this.store.space(record.space).mode === 'replicate';
     // Tell the replicator that this node has the record without having received it as an update.
-    if (stored !== undefined && this.#isShared) this.replicator.recovered(record);
+    if (stored !== undefined && this.#isShared && isUpdate) this.replicator.recovered(record);
     return stored;
   }
 

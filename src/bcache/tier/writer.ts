@@ -1,5 +1,5 @@
 import { pause } from '#base';
-import { type Change, ChangeKind } from '../core/record/change.ts';
+import { type Change, ChangeKind, isWithdrawal } from '../core/record/change.ts';
 import { isCounter } from '../core/record/counter.ts';
 import { compareVersions } from '../core/record/version.ts';
 import { inNextTurn } from '../time/turn.ts';
@@ -59,7 +59,8 @@ export class StoreWriter {
   }
 
   write(storeKey: string, change: Change): void {
-    this.queue.add(storeKey, change);
+    // A withdrawal must spare a newer value that a peer has saved.
+    this.queue.add(storeKey, change, isWithdrawal(change) ? { reason: 'replacement' } : undefined);
     this.#schedulePump();
   }
 
@@ -245,7 +246,7 @@ export class StoreWriter {
   /** Repeats a peer's deletion, but spares a newer value. With `mode: 'invalidate'`, a peer's `set` arrives as a deletion. */
   async #deleteOlder(storeKey: string, deletion: Change): Promise<void> {
     const stored = await this.#options.read(deletion);
-    if (stored !== undefined && stored.stamp < deletion.stamp) await this.#write(storeKey, deletion);
+    if (stored !== undefined && compareVersions(stored, deletion) < 0) await this.#write(storeKey, deletion);
   }
 
   /**

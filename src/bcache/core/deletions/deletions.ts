@@ -8,7 +8,7 @@
 // all older writes. A fill is the loading of a value for `getOrSet`.
 
 import type { Space } from '../memory/space.ts';
-import { type Change, ChangeKind, noBytes, noTags, prefixOf, prefixTag } from '../record/change.ts';
+import { type Change, ChangeKind, isWithdrawal, noBytes, noTags, prefixOf, prefixTag } from '../record/change.ts';
 import type { Evidence } from '../record/classify.ts';
 import { type Floor, higherFloor } from '../record/counter.ts';
 import { compareVersions, rankOf, type Tombstone, type Version } from '../record/version.ts';
@@ -33,6 +33,7 @@ export class Deletions {
   readonly hashedTombstones: HashedTombstones;
   readonly #now: () => number;
   readonly #delayMs: number;
+  #lastSequence = 0;
 
   /** `hashedCapacity` is the hashed table's capacity, and `delayMs` is how long full tombstones are kept. */
   constructor(hashedCapacity: number, delayMs: number, now: () => number) {
@@ -90,14 +91,27 @@ export class Deletions {
     );
   }
 
-  /**
-   * Whether this node learned after the monotonic time `sinceMs` that the key was deleted, regardless of the deletion's
-   * stamp.
-   */
-  hasLearnedAfter(sinceMs: number, space: Space, key: string, tags: readonly string[]): boolean {
-    const isNewer = (tombstone: Tombstone | undefined): boolean => tombstone !== undefined && tombstone.atMs > sinceMs;
+  /** The `sequence` of the deletion that this node has learned of last. */
+  get lastSequence(): number {
+    return this.#lastSequence;
+  }
+
+  /** Whether this node has learned of a deletion of the key since `lastSequence` had this value, whatever its stamp. */
+  hasLearnedAfter(sequence: number, space: Space, key: string, tags: readonly string[]): boolean {
+    const isNewer = (tombstone: Tombstone | undefined): boolean =>
+      tombstone !== undefined && tombstone.sequence > sequence && !tombstone.isWithdrawal;
     if (isNewer(space.cleared) || isNewer(space.tombstones.get(key))) return true;
     return someTag(space, key, tags, (tag) => isNewer(space.invalidated.get(tag)));
+  }
+
+  /** Lets the running fills see a peer's deletion, even if a tombstone or a value with a higher stamp hides it. */
+  noteLearned(space: Space, { kind, key }: Change): void {
+    if (kind === ChangeKind.delete) this.hashedTombstones.fills.deleted(keyHash(space.name, key));
+    else if (kind === ChangeKind.clear) space.cleared &&= this.#createTombstone(space.cleared);
+    else {
+      const tombstone = space.invalidated.get(key);
+      if (tombstone !== undefined) this.#add(space.invalidated, key, this.#createTombstone(tombstone));
+    }
   }
 
   #checkHashed(hash: number, { version: { stamp, origin }, isSaved }: Candidate): Evidence {
@@ -126,9 +140,7 @@ export class Deletions {
 
   /** Records the deletion of a single key. */
   delete(space: Space, change: Change): void {
-    // Remove any existing tombstone first, so that the map stays ordered by age.
-    space.tombstones.delete(change.key);
-    space.tombstones.set(change.key, this.#createTombstone(change));
+    this.#add(space.tombstones, change.key, this.#createTombstone(change, isWithdrawal(change)));
   }
 
   /** Records that a namespace was cleared. Returns false if this or a newer clear is already known. */
@@ -145,11 +157,9 @@ export class Deletions {
     const previousTombstone = space.invalidated.get(tag);
     if (previousTombstone !== undefined && !beats(change, previousTombstone)) return false;
     if (this.#checkHashed(tagHash(space.name, tag), { version: change, tags: noTags }) === 'later') return false;
-    // Keep the map ordered by age, as in `delete`.
-    space.invalidated.delete(tag);
-    space.invalidated.set(tag, this.#createTombstone(change));
     const prefix = prefixOf(tag);
     if (prefix !== undefined) space.prefixes.add(prefix);
+    this.#add(space.invalidated, tag, this.#createTombstone(change));
     return true;
   }
 
@@ -189,8 +199,14 @@ export class Deletions {
     for (const [key, tombstone] of space.tombstones) yield deletionRecord(ChangeKind.delete, space, key, tombstone);
   }
 
-  #createTombstone({ stamp, dot, origin }: Change): Tombstone {
-    return { stamp, dot, origin, atMs: this.#now() };
+  #createTombstone({ stamp, dot, origin }: Version, isWithdrawal = false): Tombstone {
+    return { stamp, dot, origin, atMs: this.#now(), sequence: ++this.#lastSequence, isWithdrawal };
+  }
+
+  #add(tombstones: Map<string, Tombstone>, name: string, tombstone: Tombstone): void {
+    // Remove any existing tombstone first, so that the map stays ordered by age.
+    tombstones.delete(name);
+    tombstones.set(name, tombstone);
   }
 }
 

@@ -10,6 +10,8 @@ interface KeyWatch {
   readonly starts: number[];
   /** The highest stamp of any version of the key removed since tracking began. */
   removedStamp: number;
+  /** The start stamp of the last fill that was running when a peer's deletion of the key arrived, or 0. */
+  outdatedStart: number;
 }
 
 /** The keys that this node is filling or has locked for an update, indexed by tombstone hash. */
@@ -23,7 +25,7 @@ export class RunningFills {
   begin(hash: number, stamp: number): () => void {
     const earlierWatch = this.#watches.get(hash);
     earlierWatch?.starts.push(stamp);
-    const watch = earlierWatch ?? { starts: [stamp], removedStamp: 0 };
+    const watch = earlierWatch ?? { starts: [stamp], removedStamp: 0, outdatedStart: 0 };
     this.#watches.set(hash, watch);
     return () => {
       if (watch.starts.length === 1) this.#watches.delete(hash);
@@ -35,6 +37,18 @@ export class RunningFills {
   removed(hash: number, stamp: number): void {
     const watch = this.#watches.size === 0 ? undefined : this.#watches.get(hash);
     if (watch !== undefined) watch.removedStamp = Math.max(watch.removedStamp, stamp);
+  }
+
+  /** Records that a peer's deletion of a key has arrived, whatever its stamp. */
+  deleted(hash: number): void {
+    const watch = this.#watches.get(hash);
+    if (watch !== undefined) watch.outdatedStart = watch.starts.at(-1)!;
+  }
+
+  /** Returns a function that tells whether a peer's deletion has arrived during the fill that began at `stamp`. */
+  deletionCheck(hash: number, stamp: number): () => boolean {
+    const watch = this.#watches.get(hash)!;
+    return () => watch.outdatedStart >= stamp;
   }
 
   /** Whether the key has been watched since `stamp`, and no version with that or a later stamp was removed. */

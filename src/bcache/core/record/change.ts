@@ -73,5 +73,12 @@ export function unwrapForwarded(change: Change): Change {
   return dot >= change.stamp && dot <= change.dot ? { ...change, dot, origin, tags } : { ...change, tags };
 }
 
+/** The tags of a deletion by which a node withdraws its own fill (`withdraw.ts`). Older releases ignore them. */
+export const withdrawalTags: readonly string[] = ['\0w'];
+
+export function isWithdrawal({ kind, tags }: Change): boolean {
+  return kind === ChangeKind.delete && tags[0] === withdrawalTags[0];
+}
+
 export const noBytes: Uint8Array = new Uint8Array(0);
 export const noTags: readonly string[] = [];

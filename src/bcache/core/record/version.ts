@@ -22,6 +22,10 @@ export interface Version {
 export interface Tombstone extends Version {
   /** Monotonic time when this node learned of the deletion. */
   readonly atMs: number;
+  /** Numbers the deletions in the order in which this node learned of them. Several can have the same `atMs`. */
+  readonly sequence: number;
+  /** Whether the deletion only withdraws a fill (`withdraw.ts`), and does not mean that the source data has changed. */
+  readonly isWithdrawal: boolean;
 }
 
 /**

@@ -20,6 +20,23 @@ export function knownUpdates({ own, positions, peerOrigins }: ReplicatorContext)
   return updates;
 }
 
+/**
+ * Adds the updates that the peers have reported. A peer that has applied a deletion may have withdrawn a fill in
+ * response, or lost it to a write that other nodes have not received yet.
+ */
+export function reportedUpdates(context: ReplicatorContext): KnownUpdates {
+  const updates = new Map(knownUpdates(context));
+  for (const { entries } of context.peerReports.values())
+    for (const { origin, seen, dot } of entries)
+      if (seen > 0 && dot > (updates.get(origin) ?? Number.POSITIVE_INFINITY)) updates.set(origin, dot);
+  return updates;
+}
+
+/** Whether this node has received these updates. */
+export function hasReceived({ positions }: ReplicatorContext, updates: KnownUpdates): boolean {
+  return [...updates].every(([origin, dot]) => positions.hasSeen(origin, dot));
+}
+
 /** Whether a peer's latest report covers these updates. */
 export function hasApplied({ peerReports }: ReplicatorContext, peer: string, updates: KnownUpdates): boolean {
   const dots = new Map(peerReports.get(peer)?.entries.map(({ origin, dot }) => [origin, dot]));

@@ -34,6 +34,8 @@ export interface ReplicatorOptions {
   readonly servesSpaces?: (peer: string) => boolean;
   /** Called with each record from a peer, after it was merged or rejected. */
   readonly onReceive?: ((record: Change) => void) | undefined;
+  /** Called with the complete record after this node has stored a value or deleted a key. */
+  readonly onWrite?: ((change: Change) => void) | undefined;
 }
 
 /** Information from a peer's latest positions message. */
@@ -103,6 +105,7 @@ export class ReplicatorContext {
   readonly exchangeMs: number;
   readonly servesSpaces: (peer: string) => boolean;
   readonly onReceive: ((record: Change) => void) | undefined;
+  readonly onWrite: ((change: Change) => void) | undefined;
   readonly time: ClusterTime = new ClusterTime();
   /** The monotonic time of the last `advance`; -1 before it is known. */
   monotonicMs = -1;
@@ -184,6 +187,7 @@ export class ReplicatorContext {
     this.exchangeMs = options.exchangeMs ?? defaultExchangeMs;
     this.servesSpaces = options.servesSpaces ?? (() => true);
     this.onReceive = options.onReceive;
+    this.onWrite = options.onWrite;
     this.log = new UpdateLog(options.logBytes ?? defaultLogBytes);
     this.own = this.positions.get(`${options.node}/${options.incarnation.toString(36)}`);
     // Peers detect duplicate requests by ID, so a restarted node must not reuse IDs.

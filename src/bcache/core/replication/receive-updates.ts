@@ -15,15 +15,28 @@ import type { ReplicatorContext } from './context.ts';
 import { MessageType, readBatch } from './message.ts';
 import { nodeOf, type Position } from './positions.ts';
 import { flush, pull } from './send.ts';
+import { isUnrelatedWithdrawal, withdrawFills, withdrawRenewal } from './withdraw.ts';
 
-/** Merges a record written by another node. All records take this path, however they arrive. */
-export function receiveRecord(context: ReplicatorContext, change: Change, voucher?: Voucher): void {
+/**
+ * Merges a record written by another node. All records take this path, however they arrive. `isNewUpdate` is set for
+ * the first arrival of a numbered update.
+ */
+export function receiveRecord(
+  context: ReplicatorContext,
+  change: Change,
+  voucher?: Voucher,
+  isNewUpdate = false,
+): void {
+  const { store, positions } = context;
   const record = unwrapForwarded(change);
+  const isForwarded = record !== change;
   // Update the time first, because it determines the value's remaining TTL and the stamp of this node's next write.
   context.time.observe(change.dot);
+  if (isUnrelatedWithdrawal(store, record) || withdrawRenewal(context, record)) return;
   // The voucher does not cover forwarded records, because nodes forward them even if they are outdated.
-  if (merge(context.store, record, record === change ? voucher : undefined)) context.stats.applied++;
+  if (merge(store, record, isForwarded ? undefined : voucher)) context.stats.applied++;
   context.onReceive?.(record);
+  if ((isNewUpdate && !isForwarded) || !positions.hasSeen(record.origin, record.dot)) withdrawFills(context, record);
 }
 
 /**
@@ -55,6 +68,7 @@ export function receiveUpdates(context: ReplicatorContext, from: string, bytes: 
   if (batch.origin === context.own.origin) return;
   const position = positions.get(batch.origin);
   const seenBefore = position.seen;
+  const ownUpdatesBefore = context.own.seen;
   const reader = new ByteReader(bytes, batch.runAt);
   const run: Run = { dot: 0, space: undefined };
   let hasNewUpdates = false;
@@ -63,9 +77,11 @@ export function receiveUpdates(context: ReplicatorContext, from: string, bytes: 
     if (!positions.mark(position, batch.first + i, change.dot)) continue;
     hasNewUpdates = true;
     context.stats.received++;
-    receiveRecord(context, change, voucherFor(context, change));
+    receiveRecord(context, change, voucherFor(context, change), /* isNewUpdate */ true);
   }
   reader.end();
+  // Send any withdrawals immediately, because the other nodes still serve those fills.
+  if (context.own.seen > ownUpdatesBefore) flush(context);
   if (hasNewUpdates) context.log.add(batch);
   // If no gap remains, clear the deadline of the pending request. Otherwise, keep fetching the missing updates.
   if (position.seen >= position.latest) position.pullUntilMs = 0;

@@ -83,7 +83,10 @@ function mergeSet(store: LocalStore, space: Space, change: Change, source: Sourc
   const { value, cloneOnGet } = codec.decode(change.value);
   const bytes = sizeOf(key, codec.measure(change.value), tags);
   if (!store.admit(space, key, change, bytes)) return true;
-  const put = { stamp, origin, dot, graceMs, tags, fillMs: 0, bytes, deadlineMs, value, cloneOnGet };
+  // This node's fill stays recognizable after a peer has renewed it.
+  const isRenewal = slot >= 0 && store.entries.stampAt(slot) === stamp && store.entries.originAt(slot) === origin;
+  const fillMs = isRenewal ? store.entries.extraAt(slot).fillMs : 0;
+  const put = { stamp, origin, dot, graceMs, tags, fillMs, bytes, deadlineMs, value, cloneOnGet };
   store.put(space, key, put, change);
   return true;
 }

@@ -72,6 +72,8 @@ export class LocalStore {
   uncertain = 0;
   /** Whether a replicated value was ever evicted, too large or uncertain. Other nodes may still hold it. */
   hasDropped = false;
+  /** The highest stamp of any value that this node has filled. */
+  latestFillStamp = 0;
 
   constructor(options: StoreOptions) {
     const { maxKeys, codec, now, clusterOffset, onEvict, onRemove } = options;
