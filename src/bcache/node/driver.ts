@@ -16,6 +16,7 @@ import { createCachedClock } from '../time/clock.ts';
 import { inNextTurn } from '../time/turn.ts';
 import { ChangeNotifier, raceTimeout, withTimeout } from '../time/wait.ts';
 import { WakingClock } from '../time/waking-clock.ts';
+import { Confirmations } from './confirmations.ts';
 import type { Host } from './host.ts';
 import { Network } from './network.ts';
 import { Parts } from './parts.ts';
@@ -58,6 +59,7 @@ export class Driver implements ReadySource, Host {
   readonly #wrappedFunctions = new Map<string, Map<string, LoadFunction>>();
   /** Notified after each `run` and on closing, so that waiters can check their conditions again. */
   readonly changes: ChangeNotifier = new ChangeNotifier();
+  readonly confirmations: Confirmations = new Confirmations(this);
   #isClosed = false;
   /** Whether the data has been freed. Between `close` and that point, only replication runs. */
   #isReleased = false;

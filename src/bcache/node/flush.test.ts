@@ -161,3 +161,33 @@ test('a cache without peers confirms immediately, and flush rejects invalid opti
   await assert.rejects(cache.flush({ peers: 2 as never }), /peers must be true or false/);
   await closeAll([cache]);
 });
+
+test('concurrent flushes share their messages, and each has its own timeout', async (context) => {
+  const [hub, clock] = [new MemoryHub(), new HandClock()];
+  const caches = await connected<number>(['a', 'b', 'c'], { clock }, hub);
+  context.after(() => Promise.all(caches.map((cache) => cache.close({ timeout: 0 }))));
+  await turn(10);
+  const flushAfterSet = (i: number, timeout = 1_000) => caches[0]!.set(`k${i}`, i).flush({ peers: true, timeout });
+  const deliver = context.mock.method(hub, 'deliver');
+  const messageCounts: number[] = [];
+  for (const length of [1, 300]) {
+    deliver.mock.resetCalls();
+    assert.ok((await Promise.all(Array.from({ length }, (_, i) => flushAfterSet(i)))).every(Boolean));
+    assert.equal(caches[2]!.get(`k${length - 1}`), length - 1);
+    messageCounts.push(deliver.mock.callCount());
+  }
+  assert.equal(messageCounts[1], messageCounts[0]);
+
+  deliver.mock.mockImplementation(() => {});
+  let isSettled = false;
+  const short = flushAfterSet(0, 5);
+  const long = flushAfterSet(1).finally(() => {
+    isSettled = true;
+  });
+  await turn();
+  clock.pass(5);
+  assert.equal(await short, false);
+  deliver.mock.restore();
+  await passUntil(clock, 'the other flush has ended', () => isSettled, { stepMs: 5 });
+  assert.equal(await long, true);
+});

@@ -39,7 +39,8 @@ export function hasReceived({ positions }: ReplicatorContext, updates: KnownUpda
 
 /** Whether a peer's latest report covers these updates. */
 export function hasApplied({ peerReports }: ReplicatorContext, peer: string, updates: KnownUpdates): boolean {
-  const dots = new Map(peerReports.get(peer)?.entries.map(({ origin, dot }) => [origin, dot]));
-  for (const [origin, dot] of updates) if ((dots.get(origin) ?? 0) < dot) return false;
+  const entries = peerReports.get(peer)?.entries ?? [];
+  for (const [origin, dot] of updates)
+    if ((entries.findLast((entry) => entry.origin === origin)?.dot ?? 0) < dot) return false;
   return true;
 }
