@@ -24,19 +24,29 @@ export interface Candidate {
 
 /** Maximum number of tag tombstones per namespace that are retained for a slow fill. */
 const maxTagsForFills = 65_536;
+/** The memory limit of the full tombstones in all namespaces. */
+const maxBytes = 16 * 2 ** 20;
+/** The estimated memory of a tombstone and its key or tag. */
+const bytesOf = (name: string): number => 200 + 2 * name.length;
 
 /**
  * Tracks deletions of keys, namespaces, tags and prefixes, so that older writes are rejected. Each deletion is first
- * kept as a full tombstone, and later only as a hashed tombstone.
+ * kept as a full tombstone. After `delayMs`, or earlier if they need too much memory, only a hashed tombstone remains.
  */
 export class Deletions {
   readonly hashedTombstones: HashedTombstones;
   readonly #now: () => number;
   readonly #delayMs: number;
+  readonly #spaces: () => Iterable<Space>;
   #lastSequence = 0;
+  /** Tombstones up to this `sequence` were hashed early to free memory. */
+  #trimmedSequence = 0;
+  /** The estimated memory of the full tombstones. Invariant: at most `maxBytes`. */
+  #bytes = 0;
 
   /** `hashedCapacity` is the hashed table's capacity, and `delayMs` is how long full tombstones are kept. */
-  constructor(hashedCapacity: number, delayMs: number, now: () => number) {
+  constructor(hashedCapacity: number, delayMs: number, now: () => number, spaces: () => Iterable<Space>) {
+    this.#spaces = spaces;
     this.hashedTombstones = new HashedTombstones(hashedCapacity);
     this.#delayMs = delayMs;
     this.#now = now;
@@ -143,11 +153,16 @@ export class Deletions {
     this.#add(space.tombstones, change.key, this.#createTombstone(change, isWithdrawal(change)));
   }
 
+  /** Drops a key's tombstone, because a newer record has replaced it. */
+  forget(space: Space, key: string): void {
+    if (space.tombstones.size > 0) this.#remove(space.tombstones, key);
+  }
+
   /** Records that a namespace was cleared. Returns false if this or a newer clear is already known. */
   clear(space: Space, change: Change): boolean {
     if (space.cleared !== undefined && !beats(change, space.cleared)) return false;
     space.cleared = this.#createTombstone(change);
-    for (const [key, tombstone] of space.tombstones) if (beats(change, tombstone)) space.tombstones.delete(key);
+    for (const [key, tombstone] of space.tombstones) if (beats(change, tombstone)) this.forget(space, key);
     return true;
   }
 
@@ -173,8 +188,7 @@ export class Deletions {
     const { hashedTombstones, beforeMs: cutoffAtMs } = this;
     for (const [key, tombstone] of space.tombstones) {
       if (tombstone.atMs > cutoffAtMs) break;
-      space.tombstones.delete(key);
-      hashedTombstones.add(keyHash(space.name, key), tombstone.stamp, rankOf(tombstone.origin));
+      this.#hashKey(space, key, tombstone);
     }
     let oldestFillStamp: number | undefined;
     for (const [tag, tombstone] of space.invalidated) {
@@ -182,11 +196,38 @@ export class Deletions {
       // Keep tombstones that are newer than a running fill, because the fill's tags are unknown until it finishes.
       oldestFillStamp ??= hashedTombstones.fills.oldestStart();
       if (tombstone.stamp >= oldestFillStamp && space.invalidated.size <= maxTagsForFills) break;
-      space.invalidated.delete(tag);
-      const prefix = prefixOf(tag);
-      if (prefix !== undefined) space.prefixes.retire(prefix, tombstone);
-      hashedTombstones.addGroup(tagHash(space.name, tag), tombstone.stamp, rankOf(tombstone.origin));
+      this.#hashTag(space, tag, tombstone);
     }
+  }
+
+  /** Converts the oldest tombstones of all namespaces early. It frees an eighth of the limit, so that it runs rarely. */
+  #trim(): void {
+    while (this.#bytes > (maxBytes * 7) / 8 && this.#trimmedSequence < this.#lastSequence) {
+      this.#trimmedSequence += Math.ceil((this.#lastSequence - this.#trimmedSequence) / 16);
+      const isOld = ([, { sequence }]: [string, Tombstone]): boolean => sequence <= this.#trimmedSequence;
+      for (const space of this.#spaces()) {
+        for (const entry of space.tombstones) {
+          if (!isOld(entry)) break;
+          this.#hashKey(space, ...entry);
+        }
+        for (const entry of space.invalidated) {
+          if (!isOld(entry)) break;
+          this.#hashTag(space, ...entry);
+        }
+      }
+    }
+  }
+
+  #hashKey(space: Space, key: string, { stamp, origin }: Tombstone): void {
+    this.#remove(space.tombstones, key);
+    this.hashedTombstones.add(keyHash(space.name, key), stamp, rankOf(origin));
+  }
+
+  #hashTag(space: Space, tag: string, tombstone: Tombstone): void {
+    this.#remove(space.invalidated, tag);
+    const prefix = prefixOf(tag);
+    if (prefix !== undefined) space.prefixes.retire(prefix, tombstone);
+    this.hashedTombstones.addGroup(tagHash(space.name, tag), tombstone.stamp, rankOf(tombstone.origin));
   }
 
   /** The tombstones of a namespace as records. */
@@ -205,8 +246,14 @@ export class Deletions {
 
   #add(tombstones: Map<string, Tombstone>, name: string, tombstone: Tombstone): void {
     // Remove any existing tombstone first, so that the map stays ordered by age.
-    tombstones.delete(name);
+    this.#remove(tombstones, name);
     tombstones.set(name, tombstone);
+    this.#bytes += bytesOf(name);
+    if (this.#bytes > maxBytes) this.#trim();
+  }
+
+  #remove(tombstones: Map<string, Tombstone>, name: string): void {
+    if (tombstones.delete(name)) this.#bytes -= bytesOf(name);
   }
 }
 

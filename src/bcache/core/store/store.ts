@@ -56,7 +56,7 @@ const maxHashedTombstones = 65_536;
 /**
  * This node's versioned values and tombstones. `merge.ts` merges records from all nodes into this store.
  *
- * `maxKeys` and `maxBytes` apply only to values. Tombstones are dropped by age instead.
+ * `maxKeys` and `maxBytes` apply only to values. Tombstones have their own limit (`deletions.ts`).
  *
  * Applications can reach this class through `Replica.store`, so its members keep their released names.
  */
@@ -82,6 +82,7 @@ export class LocalStore {
       options.hashedTombstones ?? Math.min(maxHashedTombstones, Math.max(minHashedTombstones, maxKeys)),
       options.deletionDelayMs,
       now,
+      () => this.spaces.all(),
     );
     this.entries = new Entries({
       ...options,
@@ -255,7 +256,7 @@ export class LocalStore {
 
   /** Stores a value. The caller has checked that its version wins, and has called `admit` unless it is a counter. */
   put(space: Space, key: string, put: Put, change?: Change): void {
-    if (space.tombstones.size > 0) space.tombstones.delete(key);
+    this.deletions.forget(space, key);
     this.entries.put(space, key, put);
     this.options.onSet?.(space.name, key, change);
   }
