@@ -22,6 +22,7 @@ import { afterOptionsError } from './mistaken-calls.ts';
 import {
   checkIterable,
   type Filled,
+  maxKeyLength,
   type NamespaceOptions,
   namespaceOptionNames,
   toFillOptions,
@@ -79,6 +80,7 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
       ...(options.grace === undefined ? {} : { graceMs }),
       ...(options.tags === undefined ? {} : { tags }),
     };
+    this.driver.replica.store.requireRoomFor(this.space);
     const update = { space: this.space, key, updater, given: overrides, defaults: this.defaults };
     return this.driver.parts.updates.update(update, hardTimeoutMs, options.signal);
   }
@@ -230,6 +232,10 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     const { maxKeys, maxBytes, version } = options;
     const versionedName = `${name}${versionSuffix(version)}`;
     const fullName = detachedCopy(this.name === '' ? versionedName : `${this.name}:${versionedName}`);
+    if (fullName.length > maxKeyLength)
+      throw new ArgumentError(
+        `the name of a nested namespace must be at most ${maxKeyLength} characters including its parents, got ${fullName.length}`,
+      );
     const limits =
       maxKeys === undefined && maxBytes === undefined ? undefined : resolveLimits({ maxKeys, maxBytes }, noLimits);
     const namespace = new Namespace<T>(this.driver, fullName, defaults, mode);

@@ -295,6 +295,7 @@ export class Sources {
     let outdatesOldValue = false;
     let isStored = false;
     try {
+      replica.store.requireRoomFor(space);
       const call = new FillCall<V>(options, this.toCallerValue<V>(stale), flight);
       const version = { stamp: startStamp, dot: startStamp, origin: replica.replicator.origin };
       flight.invalidationsAtStart = this.invalidations;

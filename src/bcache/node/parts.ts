@@ -1,5 +1,6 @@
 import { redactKey, show } from '#base';
 import { spacesProtocol, waitProtocol } from '../bus/bus.ts';
+import { spaceLimitError } from '../core/store/spaces.ts';
 import { CacheError } from '../errors.ts';
 import { FillLeases } from '../fill/fill-leases.ts';
 import { decodeLease, tierLeasePrefix } from '../fill/lease.ts';
@@ -140,6 +141,8 @@ export class Parts {
         // Listeners must not run during the write.
         inMicrotask(() => reporter.report(new CacheError('too-large', message), { namespace, key }));
       },
+      onSpaceLimit: (namespace, key) =>
+        inMicrotask(() => reporter.report(spaceLimitError(namespace), { namespace, key })),
       onEvict: tier && ((space, key, record) => tier.evicting(space, key, record)),
       // A mark is the record of a cleared namespace, or of an invalidated tag or prefix.
       onMark: (change) => {

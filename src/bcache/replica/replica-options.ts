@@ -4,7 +4,10 @@ import type { StoreOptions } from '../core/store/store.ts';
 import type { EvictionName } from '../eviction/policies.ts';
 import type { Codec, CopyMode } from '../value/copy.ts';
 
-type Listeners = Pick<StoreOptions, 'onSet' | 'onRemove' | 'onMark' | 'onUnreadable' | 'onEvict' | 'onTooLarge'>;
+type Listeners = Pick<
+  StoreOptions,
+  'onSet' | 'onRemove' | 'onMark' | 'onUnreadable' | 'onEvict' | 'onTooLarge' | 'onSpaceLimit'
+>;
 
 export interface ReplicaOptions
   extends Limits,

@@ -1,8 +1,8 @@
-import { redactKey } from '#base';
+import { ArgumentError, redactKey } from '#base';
 import { deletionRecord } from '../core/deletions/deletions.ts';
 import { keyHash } from '../core/deletions/hashed-tombstones.ts';
 import type { Space } from '../core/memory/space.ts';
-import { type Change, ChangeKind, noTags, prefixTag } from '../core/record/change.ts';
+import { type Change, ChangeKind, maxTags, noTags, prefixTag } from '../core/record/change.ts';
 import {
   addToPart,
   type Counter,
@@ -179,6 +179,7 @@ export class Replica {
    */
   set(space: Space, key: string, value: unknown, options: WriteOptions): void {
     const cacheValue = this.hold(key, value);
+    this.store.requireRoomFor(space);
     const stamp = this.replicator.stamp();
     this.#putAndPublish(
       space,
@@ -322,6 +323,11 @@ export class Replica {
       graceMs: 0,
       value: this.copier.encode(total),
     };
+    if (change.tags.length > maxTags)
+      throw new ArgumentError(
+        `cannot increment '${redactKey(key)}', because its tags and partial counts exceed the limit of ${maxTags}; set it with fewer tags`,
+      );
+    this.store.requireRoomFor(space);
     this.store.counters.write(space, change, updatedCounter, partStartStamp);
     this.#onWrite?.(change);
     if (this.#isShared) replicator.publish(change);

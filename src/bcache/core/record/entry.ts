@@ -49,7 +49,7 @@ export interface Put extends Version, Stored, Extra {
 
 export type RemoveReason = 'delete' | 'evict' | 'expire';
 
-/** Why an entry was evicted: a limit was reached, or its namespace was closed on this node. */
+/** Why an entry was evicted: a limit was reached, or its namespace is not open on this node. */
 export type EvictReason = 'maxKeys' | 'maxBytes' | 'close';
 
 /** Returns an entry's size as counted against `maxBytes`: its key, value and tags. */

@@ -57,11 +57,8 @@ export function merge(store: LocalStore, change: Change, source?: Source): boole
 function mergeSet(store: LocalStore, space: Space, change: Change, source: Source): boolean {
   const { key, stamp, origin, dot, graceMs, tags } = change;
   const slot = space.index.find(key);
-  // The limit on non-empty namespaces is reached, so at most the version is stored.
-  if (!store.spaces.canHoldValues(space)) {
-    if (!isCounter(tags)) store.outdate(space, change.key, change, 'expire');
-    return true;
-  }
+  // Other values are admitted below, with their size.
+  if (isCounter(tags) && !store.admitSpace(space, key)) return true;
   const involvesCounter = isCounter(tags) || (slot >= 0 && store.counters.has(slot));
   // An older record from a peer can still add parts to a counter.
   const mustBeNewer = !involvesCounter || source === 'file';

@@ -3,7 +3,7 @@
 // For example, an application on node A creates one namespace per tenant. Node B receives those namespaces through
 // replication, and frees each of them when its last value expires.
 
-import { ArgumentError } from '#base';
+import { ArgumentError, assert, show } from '#base';
 import { freedNamespaceHash, type HashedTombstones } from '../deletions/hashed-tombstones.ts';
 import type { KeyIndex } from '../memory/key-index.ts';
 import { Space, type SpaceCounters } from '../memory/space.ts';
@@ -61,13 +61,21 @@ export class Spaces {
     return space.id >= 0 || this.#freeIds.length > 0 || this.#byId.length < maxSpaceIds;
   }
 
-  /** Assigns an ID to a namespace before its first value is stored. Throws if all IDs are in use. */
+  /** Returns the non-empty namespace with the fewest keys that the application does not have open, the oldest first. */
+  smallestUnopened(): Space | undefined {
+    let smallest: Space | undefined;
+    for (const space of this.all()) {
+      if (space.isOpen || space.id < 0) continue;
+      if (space.index.size === 1) return space;
+      if (space.index.size < (smallest?.index.size ?? Infinity)) smallest = space;
+    }
+    return smallest;
+  }
+
+  /** Assigns an ID to a namespace before its first value is stored. The caller has checked `canHoldValues`. */
   number(space: Space): void {
     if (space.id >= 0) return;
-    if (!this.canHoldValues(space))
-      throw new ArgumentError(
-        `reached the limit of ${maxSpaceIds} non-empty namespaces; close or clear unused namespaces`,
-      );
+    assert(this.canHoldValues(space), 'a namespace ID must be free');
     space.id = this.#freeIds.pop() ?? this.#byId.length;
     this.#byId[space.id] = space;
   }
@@ -135,6 +143,12 @@ export class Spaces {
     for (const space of this.all()) for (const name of counterNames) sum[name] += space[name];
     return sum;
   }
+}
+
+export function spaceLimitError(name: string): ArgumentError {
+  return new ArgumentError(
+    `cannot store a value in namespace ${show(name)}: reached the limit of ${maxSpaceIds} non-empty namespaces; close or clear unused namespaces`,
+  );
 }
 
 const counterNames = ['hits', 'misses', 'evictions', 'expirations'] as const;

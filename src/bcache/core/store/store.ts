@@ -20,7 +20,7 @@ import { decodeCounterTags, expiryRange, isCounter } from '../record/counter.ts'
 import { type EvictReason, type Put, type RemoveReason, type Stored, sizeOf } from '../record/entry.ts';
 import { compareVersions, rankOf, type Version } from '../record/version.ts';
 import { Counters } from './counters.ts';
-import { Spaces } from './spaces.ts';
+import { Spaces, spaceLimitError } from './spaces.ts';
 
 export interface StoreOptions extends Limits, Pick<EntriesOptions, 'namespaces' | 'createPolicy' | 'codec' | 'now'> {
   /** How long a full tombstone is kept. After that, only the key's hash and version remain: a hashed tombstone. */
@@ -39,6 +39,8 @@ export interface StoreOptions extends Limits, Pick<EntriesOptions, 'namespaces' 
   readonly onUnreadable?: ((space: string, key: string, error: Error) => void) | undefined;
   /** Called if a value is too large to store on this node. */
   readonly onTooLarge?: ((space: string, key: string, bytes: number) => void) | undefined;
+  /** Called if a value cannot be stored because this node has too many namespaces open. */
+  readonly onSpaceLimit?: ((space: string, key: string) => void) | undefined;
   /** Called before a value is evicted. Call `record` to get the value as a record. */
   readonly onEvict?: ((space: string, key: string, record: () => Change) => void) | undefined;
   /** Called after a value was removed. `cause` says why it was evicted. */
@@ -154,6 +156,30 @@ export class LocalStore {
     this.spaces.freeIfIdle(space, this.deletions.beforeMs);
   }
 
+  /**
+   * Returns whether a namespace can hold values. At the limit of namespaces, it makes room by evicting one that is not
+   * open on this node, such as a tenant that a peer has closed.
+   */
+  #makeRoomFor(space: Space): boolean {
+    if (this.spaces.canHoldValues(space)) return true;
+    const unopened = this.spaces.smallestUnopened();
+    if (unopened !== undefined) this.close(unopened);
+    return unopened !== undefined;
+  }
+
+  /** Throws unless a namespace can hold values. Call it before a call of the application changes anything. */
+  requireRoomFor(space: Space): void {
+    if (!this.#makeRoomFor(space)) throw spaceLimitError(space.name);
+  }
+
+  /** Returns whether a namespace can hold values. If not, reports the value of `key` as dropped. */
+  admitSpace(space: Space, key: string): boolean {
+    if (this.#makeRoomFor(space)) return true;
+    this.noteDropped(space);
+    this.options.onSpaceLimit?.(space.name, key);
+    return false;
+  }
+
   /** Opens the current namespace with the name of a freed one, and gives it the same mode and limits. */
   reopen(freed: Space): Space {
     const space = this.spaces.get(freed.name);
@@ -240,10 +266,11 @@ export class LocalStore {
    * supersedes.
    */
   admit(space: Space, key: string, version: Version, bytes: number): boolean {
-    if (this.entries.admits(space, key, bytes)) return true;
+    if (!this.entries.admits(space, key, bytes)) {
+      this.noteDropped(space);
+      this.options.onTooLarge?.(space.name, key, bytes);
+    } else if (this.admitSpace(space, key)) return true;
     this.outdate(space, key, version, 'delete');
-    this.noteDropped(space);
-    this.options.onTooLarge?.(space.name, key, bytes);
     return false;
   }
 
@@ -282,7 +309,7 @@ export class LocalStore {
     const bytes = sizeOf(key, this.options.codec.measure(change.value), tags);
     const version = { stamp, origin, dot };
     const deadlineMs = this.deadlineOf(change);
-    if (this.spaces.canHoldValues(space) && this.admit(space, key, version, bytes))
+    if (this.admit(space, key, version, bytes))
       this.entries.put(space, key, { ...version, ...stored, graceMs, tags, fillMs: 0, bytes, deadlineMs });
     return stored;
   }
