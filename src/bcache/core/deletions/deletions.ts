@@ -20,6 +20,8 @@ export interface Candidate {
   readonly tags: readonly string[];
   /** Whether the write comes from a saved file. */
   readonly isSaved?: boolean;
+  /** Whether the write comes from the second tier. */
+  readonly isFromTier?: boolean;
 }
 
 /** Maximum number of tag tombstones per namespace that are retained for a slow fill. */
@@ -87,7 +89,9 @@ export class Deletions {
   /** Checks whether a key that is not in the store had a later version than `candidate`. */
   ofKey(space: Space, key: string, candidate: Candidate): Evidence {
     const tombstone = space.tombstones.get(key);
-    if (tombstone !== undefined && !beats(candidate.version, tombstone)) return 'later';
+    const order = tombstone === undefined ? 1 : compareVersions(candidate.version, tombstone);
+    // In `invalidate` mode, a peer's `set` leaves a tombstone with its own version, which must not hide its stored value.
+    if (order < 0 || (order === 0 && candidate.isFromTier !== true)) return 'later';
     return this.#checkHashed(keyHash(space.name, key), candidate);
   }
 

@@ -4,10 +4,12 @@
 // A hashed tombstone is the version of a key or tag that is gone (`hashed-tombstones.ts`). A floor is the version of
 // the latest deletion of a counter or namespace, and invalidates all older writes.
 
+import { deletionRecord } from '../deletions/deletions.ts';
 import { keyHash, tagHash } from '../deletions/hashed-tombstones.ts';
 import { slotsByAge } from '../memory/age-order.ts';
 import type { Space } from '../memory/space.ts';
 import { type Change, ChangeKind } from '../record/change.ts';
+import { stampOf } from '../record/cluster-time.ts';
 import { higherFloor, isCounter } from '../record/counter.ts';
 import type { LocalStore } from './store.ts';
 
@@ -22,8 +24,21 @@ export function* allRecords(store: LocalStore, receiver: 'peer' | 'file' = 'peer
   const spaces = [...store.spaces.all()];
   const firstSpaces = spaces.filter((space) => receiver === 'peer' && space.isSentFirst);
   for (const space of spaces) yield* store.deletions.of(space);
+  if (receiver === 'peer') for (const space of spaces) yield* recentInvalidations(store, space);
   for (const space of firstSpaces) yield* replicatedValues(store, slotsByAge(entries.slots, [...space.index.slots()]));
   yield* replicatedValues(store, slotsByAge(entries.slots), firstSpaces);
+}
+
+/**
+ * In `invalidate` mode, a write leaves a tombstone on all nodes but its own. A new node needs that tombstone from any
+ * sender, because the second tier may still have the older value.
+ */
+function* recentInvalidations({ entries, options }: LocalStore, space: Space): Generator<Change> {
+  if (space.mode !== 'invalidate') return;
+  const sinceStamp = stampOf(options.now() + options.clusterOffset() - options.deletionDelayMs);
+  for (const slot of entries.all(space))
+    if (entries.stampAt(slot) >= sinceStamp && entries.dotAt(slot) === entries.stampAt(slot))
+      yield deletionRecord(ChangeKind.delete, space, entries.slots.keyAt(slot)!, entries.versionAt(slot));
 }
 
 /** The values of some namespaces, as records for another node. */

@@ -297,7 +297,8 @@ export class LocalStore {
     const space = this.space(change.space);
     const { key, stamp, origin, dot, graceMs, tags } = change;
     // Accept an `unknown` verdict, because the second tier reflects the deletions that this node has forgotten.
-    if (this.classify(space, key, change, tags) === 'outdated') return undefined;
+    if (classify(this.factsOf(space, key, { version: change, tags, isFromTier: true })) === 'outdated')
+      return undefined;
     let stored: Stored;
     try {
       stored = this.options.codec.decode(change.value);
