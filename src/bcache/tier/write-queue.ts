@@ -2,6 +2,7 @@ import { QueueMap, QueueSet } from '#base';
 import { type Change, ChangeKind, noBytes } from '../core/record/change.ts';
 import { isCounter } from '../core/record/counter.ts';
 import type { Host } from '../node/host.ts';
+import type { Tickets } from './tickets.ts';
 
 /** A write that the store does not have yet. */
 export interface PendingWrite {
@@ -41,6 +42,7 @@ const overheadBytes = 200;
  */
 export class WriteQueue {
   readonly #options: QueueOptions;
+  readonly #tickets: Tickets;
   /** All pending writes, by their key in the second-tier store. */
   readonly #writes = new QueueMap<string, PendingWrite>();
   /** Writes whose values both the queue and the cache hold. */
@@ -52,7 +54,8 @@ export class WriteQueue {
   /** Memory counted against `maxQueueBytes`. */
   #bytes = 0;
 
-  constructor(options: QueueOptions) {
+  constructor(options: QueueOptions, tickets: Tickets) {
+    this.#tickets = tickets;
     this.#options = options;
   }
 
@@ -76,6 +79,7 @@ export class WriteQueue {
   ): void {
     const previousWrite = this.#writes.get(storeKey);
     if (previousWrite !== undefined) change = this.#mergeCounter(change, previousWrite.change);
+    this.#tickets.queued(storeKey);
     // The key keeps its place. Otherwise, a key that changes often would never reach the front of a long queue.
     this.#releaseBytes(storeKey);
     const heldBy = this.#options.host.replica.store.holds(change) ? 'queue-and-cache' : 'queue-only';
@@ -94,10 +98,11 @@ export class WriteQueue {
     return write && { ...write, change: this.#currentRecord(write.change) };
   }
 
-  /** Dequeues a key's write and returns it with the key's current value, or returns undefined if none is queued. */
+  /** Dequeues a key's write and returns it with the key's current value. The caller must end its ticket. */
   take(storeKey: string): PendingWrite | undefined {
     const write = this.get(storeKey);
     this.#remove(storeKey);
+    this.#tickets.started(storeKey);
     return write;
   }
 
@@ -196,6 +201,7 @@ export class WriteQueue {
     const { change } = this.#writes.get(storeKey)!;
     this.#remove(storeKey);
     this.#options.onDropped(change.stamp);
+    this.#tickets.dropped(storeKey);
   }
 }
 

@@ -3,10 +3,10 @@ import { type Change, ChangeKind, isWithdrawal } from '../core/record/change.ts'
 import { isCounter } from '../core/record/counter.ts';
 import { compareVersions } from '../core/record/version.ts';
 import { inNextTurn } from '../time/turn.ts';
-import { ChangeNotifier } from '../time/wait.ts';
 import { RecentWrites } from './recent-writes.ts';
 import { writeRecord } from './record.ts';
 import { type GuardedStore, type StoreEntry, WriteError } from './store.ts';
+import { Tickets } from './tickets.ts';
 import { deletionOf, type PendingWrite, type QueueOptions, WriteQueue } from './write-queue.ts';
 
 export interface WriterOptions extends QueueOptions {
@@ -45,12 +45,11 @@ export class StoreWriter {
   #activeCalls = 0;
   #isPumpScheduled = false;
   #isClosed = false;
-  /** Notified when a write finishes, or when the store goes down or recovers. */
-  readonly #progress = new ChangeNotifier();
+  readonly #tickets = new Tickets();
 
   constructor(options: WriterOptions) {
     this.#options = options;
-    this.queue = new WriteQueue(options);
+    this.queue = new WriteQueue(options, this.#tickets);
   }
 
   /** Number of writes that are not in the store yet. */
@@ -86,22 +85,17 @@ export class StoreWriter {
   }
 
   /**
-   * Waits for a key's writes, or all writes, to reach the store. Returns false if the store is down or this writer is
+   * Waits for the earlier writes of a key, or of all keys, to reach the store. Returns false if the store is down or this writer is
    * closed while writes are still pending.
    */
   async waitForWrites(storeKey?: string): Promise<boolean> {
-    const isPending = (): boolean =>
-      storeKey === undefined ? this.pending > 0 : this.queue.has(storeKey) || this.#inFlight.has(storeKey);
-    while (isPending()) {
-      if (this.#isClosed || this.#options.store.breaker.isOpen) return false;
-      await this.#progress.next();
-    }
-    return true;
+    if (!this.#tickets.isOpen(storeKey)) return true;
+    return !this.#isClosed && !this.#options.store.breaker.isOpen && this.#tickets.wait(storeKey);
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#progress.notify();
+    this.#tickets.fail();
   }
 
   #schedulePump(delayMs = 0): void {
@@ -175,15 +169,19 @@ export class StoreWriter {
     if (batch.length > 1) isStoreHealthy = await this.#sendBatch(batch);
     else others.push(...batch);
     const results = await Promise.all(others.map(([storeKey, write]) => this.#sendOne(storeKey, write)));
+    const failedWrites = [...(isStoreHealthy ? [] : batch), ...others.filter((_, index) => !results[index])];
+    const failedKeys = new Set(failedWrites.map(([storeKey]) => storeKey));
     const { host } = this.#options;
     host.advance();
     for (const [storeKey, { change }] of writes) {
       this.#inFlight.delete(storeKey);
+      if (this.queue.has(storeKey) && failedKeys.has(storeKey)) this.#tickets.requeued(storeKey);
+      else this.#tickets.finished(storeKey);
       this.#recentWrites.add(storeKey, change, host.replica.replicator.nowMs);
     }
     this.#activeCalls--;
     if (this.#activeCalls === 0) this.#isExclusiveWriteRunning = false;
-    this.#progress.notify();
+    if (this.#options.store.breaker.isOpen) this.#tickets.fail();
     const hasFailed = !isStoreHealthy || results.includes(false);
     if (this.queue.size > 0)
       this.#schedulePump(hasFailed ? Math.max(minRetryDelayMs, this.#options.store.breaker.waitMs) : 0);
@@ -203,8 +201,11 @@ export class StoreWriter {
     );
     if (!isNeedless) return;
     this.#inFlight.delete(storeKey);
+    this.#tickets.finished(storeKey);
     this.#recentWrites.forget(storeKey);
-    if (this.queue.peek(storeKey)?.reason === 'repair') this.queue.take(storeKey);
+    if (this.queue.peek(storeKey)?.reason !== 'repair') return;
+    this.queue.take(storeKey);
+    this.#tickets.finished(storeKey);
   }
 
   /**
@@ -220,7 +221,7 @@ export class StoreWriter {
       const isRejected = error instanceof WriteError && error.isRejected;
       for (const [storeKey, { change }] of writes)
         if (!this.queue.has(storeKey)) this.queue.add(storeKey, change, { rejections: isRejected ? 1 : 0 });
-      return isRejected;
+      return false;
     }
   }
 
@@ -272,7 +273,7 @@ export class StoreWriter {
   async #awaitOutcome(error: unknown): Promise<boolean> {
     if (!(error instanceof WriteError)) return false;
     // The failure may have opened the breaker, which ends `waitForWrites`.
-    this.#progress.notify();
+    if (this.#options.store.breaker.isOpen) this.#tickets.fail();
     return (await Promise.race([error.ended, pause(this.#options.host.options.clock, outcomeTimeoutMs)])) ?? false;
   }
 
