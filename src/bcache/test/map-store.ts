@@ -5,19 +5,28 @@ import { inNextTurn } from '../time/turn.ts';
 export class MapStore implements KeyvStore {
   readonly data: Map<string, string> = new Map();
   reads = 0;
+  /** All calls for this key fail, as if its shard were down. */
+  failingKey: string | undefined;
 
   async get(key: string): Promise<string | undefined> {
     this.reads++;
     await new Promise<void>(inNextTurn);
+    this.check(key);
     return this.data.get(key);
   }
 
   async set(key: string, value: string): Promise<void> {
     await new Promise<void>(inNextTurn);
+    this.check(key);
     this.data.set(key, value);
   }
 
   async delete(key: string): Promise<boolean> {
+    this.check(key);
     return this.data.delete(key);
+  }
+
+  protected check(key: string): void {
+    if (key === this.failingKey) throw new Error('the shard is down');
   }
 }

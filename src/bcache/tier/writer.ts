@@ -283,8 +283,10 @@ export class StoreWriter {
    */
   #onRejected(storeKey: string, change: Change, rejections: number, cause: WriteError): void {
     if (rejections < maxRejections) this.queue.add(storeKey, change, { rejections, isExclusive: cause.isUncertain });
-    else if (change.kind !== ChangeKind.set) this.#options.onDropped(change.stamp);
-    else {
+    else if (change.kind !== ChangeKind.set) {
+      this.queue.add(storeKey, change, { rejections });
+      this.#tickets.fail(storeKey);
+    } else {
       this.queue.add(storeKey, deletionOf(change));
       this.#options.onRejected(change, cause);
     }
