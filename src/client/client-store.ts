@@ -85,13 +85,38 @@ export class ClientStore {
    * key or value is too large for the cluster, this deletes any old value and resolves without an error.
    */
   async set(key: string, value: string, ttl?: number): Promise<void> {
-    const ttlMs = ttl === undefined ? Number.POSITIVE_INFINITY : Math.max(1, Math.ceil(ttl));
     try {
-      await this.#client.set(this.#toStoredKey(key), value, { ttlMs });
+      await this.#client.set(this.#toStoredKey(key), value, { ttlMs: toTtlMs(ttl) });
     } catch (error) {
       if (!isTooLarge(error)) throw error;
       // The value is too large. Delete the old one, because a miss is better than a stale value.
       await this.delete(key);
+    }
+  }
+
+  /**
+   * Stores a value only if the key holds `expected`, where undefined means no value. Resolves with true, or otherwise
+   * with what the key holds instead. bcache uses it so that a late write cannot replace a newer one.
+   */
+  async swap(
+    key: string,
+    expected: string | undefined,
+    value: string,
+    ttl?: number,
+  ): Promise<true | string | undefined> {
+    const storedKey = this.#toStoredKey(key);
+    for (;;) {
+      // Read first, because a write whose condition fails would still add its value to the cluster's log.
+      const entry = await this.#client.getEntry(storedKey, { level: 'linearizable' });
+      const text = toText(entry?.value);
+      if (text !== expected) return text;
+      const condition = entry === undefined ? { ifAbsent: true } : { ifRevision: entry.revision };
+      try {
+        await this.#client.set(storedKey, value, { ttlMs: toTtlMs(ttl), ...condition });
+        return true;
+      } catch (error) {
+        if (!(error instanceof ClientError && error.code === 'precondition-failed')) throw error;
+      }
     }
   }
 
@@ -163,6 +188,10 @@ export class ClientStore {
       return Promise.all(keys.map(async (key) => toText(await this.#client.get(key))));
     }
   }
+}
+
+function toTtlMs(ttl: number | undefined): number {
+  return ttl === undefined ? Number.POSITIVE_INFINITY : Math.max(1, Math.ceil(ttl));
 }
 
 function toText(value: Uint8Array | undefined): string | undefined {

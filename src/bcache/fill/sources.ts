@@ -357,7 +357,11 @@ export class Sources {
       origin: replicator.origin,
     });
     if (!isStored) replica.issue(deletion);
-    else if (network.isShared) replicator.publish(deletion);
+    else if (network.isShared) {
+      // Nodes that join later need the tombstone too.
+      replica.store.deletions.delete(space, deletion);
+      replicator.publish(deletion);
+    }
     this.#host.changed();
   }
 

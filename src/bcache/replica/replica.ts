@@ -357,9 +357,13 @@ export class Replica {
     return stored;
   }
 
-  /** Interprets a record as a counter. A plain number also qualifies. Returns undefined for other values. */
+  /**
+   * Interprets a record as a counter. A plain number also qualifies, and so does a deletion, which has only a floor.
+   * Returns undefined for other values.
+   */
   #counterOf(record: Change): Counter | undefined {
     if (isCounter(record.tags)) return decodeCounterTags(record.tags);
+    if (record.kind === ChangeKind.delete) return toCounter({ ...record, value: undefined });
     const value = record.value.length > 0 ? this.#decode(record.value)?.value : undefined;
     return typeof value === 'number' ? toCounter({ ...record, value }) : undefined;
   }
@@ -374,7 +378,13 @@ export class Replica {
       this.replicator.nowMs,
     );
     const tags = encodeCounterTags(counter, [...new Set([...change.tags, ...other.tags])]);
-    return { ...newer, tags, value: this.copier.encode(totalOf(counter)), expiresAtMs: expiryRange(counter).lastMs };
+    return {
+      ...newer,
+      kind: ChangeKind.set,
+      tags,
+      value: this.copier.encode(totalOf(counter)),
+      expiresAtMs: expiryRange(counter).lastMs,
+    };
   }
 
   /** Merges a counter's parts from the second tier, and replicates them. */

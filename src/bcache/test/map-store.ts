@@ -26,7 +26,23 @@ export class MapStore implements KeyvStore {
     return this.data.delete(key);
   }
 
-  protected check(key: string): void {
+  check(key: string): void {
     if (key === this.failingKey) throw new Error('the shard is down');
+  }
+}
+
+/** The same with a conditional write. */
+export class SwapStore extends MapStore {
+  async swap(
+    key: string,
+    expected: string | undefined,
+    value: string,
+    _ttl?: number,
+  ): Promise<true | string | undefined> {
+    await new Promise<void>(inNextTurn);
+    this.check(key);
+    if (this.data.get(key) !== expected) return this.data.get(key);
+    this.data.set(key, value);
+    return true;
   }
 }

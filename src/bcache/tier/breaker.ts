@@ -33,6 +33,10 @@ export class Breaker {
     return this.#pauseMs > 0;
   }
 
+  get consecutiveFailures(): number {
+    return this.#consecutiveFailures;
+  }
+
   /** Time until the next call is allowed, in milliseconds. 0 if it is allowed now. */
   get waitMs(): number {
     return this.isOpen ? Math.max(0, this.#openUntilMs - this.#options.clock.monotonicMs()) : 0;

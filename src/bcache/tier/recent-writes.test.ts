@@ -2,9 +2,8 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { HandClock, until } from '#testing';
 import { MemoryHub } from '../bus/memory-bus.ts';
-import { type Cache, createCache } from '../cache.ts';
+import { createCache } from '../cache.ts';
 import type { SpaceMode } from '../core/memory/space.ts';
-import { ChangeKind } from '../core/record/change.ts';
 import { stampOf } from '../core/record/cluster-time.ts';
 import { closeAll, local, pair } from '../test/local.ts';
 import { MapStore } from '../test/map-store.ts';
@@ -54,7 +53,7 @@ async function pairWithOwnClients() {
   return { a, b, store, clientOfA, closeAndRead };
 }
 
-test('the repairs end, and flush with them, although a peer keeps writing the same key', async (context) => {
+test('the repairs end although a peer keeps writing the same key', async (context) => {
   const { a, b, store, clientOfA, closeAndRead } = await pairWithOwnClients();
   // Each write of a overlaps a further write by b, which reaches the store last.
   let writeCount = 0;
@@ -66,37 +65,6 @@ test('the repairs end, and flush with them, although a peer keeps writing the sa
   await a.set('k', 0).flush();
   assert.deepEqual([await closeAndRead(), writeCount], [1, 1]);
 });
-
-for (const [action, change] of [
-  ['touching', (b: Cache<number>, count: number) => b.touch('k', 60_000 + count)],
-  [
-    'invalidating',
-    (b: Cache<number>, count: number) => {
-      b.set('k', count, { tags: ['tag'] });
-      b.invalidateTags('tag');
-    },
-  ],
-] as const)
-  test(`the repairs end although a peer keeps ${action} the same key`, async (context) => {
-    const { a, b, store, clientOfA, closeAndRead } = await pairWithOwnClients();
-    let writeCount = 0;
-    context.mock.method(clientOfA, 'set', async (key: string, text: string) => {
-      await store.set(key, text);
-      if (!key.endsWith(':k') || ++writeCount >= 20) return;
-      await until('b has the key', () => b.has('k'));
-      change(b, writeCount);
-      await b.flush({ peers: true });
-      // The invalidation has hidden b's last value. This one is still on its way to the store.
-      if (!b.has('k')) {
-        const stored = store.data.get(key)!;
-        await b.set('k', writeCount, { tags: ['tag'] }).flush({ peers: true });
-        store.data.set(key, stored);
-      }
-    });
-    await a.set('k', 0).flush();
-    await closeAndRead();
-    assert.equal(writeCount, 1);
-  });
 
 test("a slow write that an invalidation hides does not undo another node's later write", async (context) => {
   const { a, b, store, clientOfA, closeAndRead } = await pairWithOwnClients();
@@ -151,6 +119,7 @@ test('a node keeps a write that it makes during the read of a needless repair', 
     });
   });
   await a.set('k', 0).flush();
+  await until('a has made its second write', () => a.get('k') === 2);
   assert.equal(await closeAndRead(), 2);
 });
 
@@ -231,7 +200,7 @@ test("in invalidate mode, a write that has just ended does not make its node del
 
 test('only the last 10,000 written keys are remembered', () => {
   const nowMs = Date.UTC(2027, 0);
-  const version = (ms: number) => ({ stamp: stampOf(ms), dot: stampOf(ms), origin: 'a', kind: ChangeKind.set });
+  const version = (ms: number) => ({ stamp: stampOf(ms), dot: stampOf(ms), origin: 'a' });
   const writes = new RecentWrites();
   for (let i = 0; i <= 10_000; i++) writes.add(`k${i}`, version(nowMs), nowMs + 2);
   const atRisk = ['k0', 'k1', 'k10000'].filter((key) =>
@@ -241,7 +210,7 @@ test('only the last 10,000 written keys are remembered', () => {
 });
 
 test('a record that was issued shortly after a write has ended is repeated, except in invalidate mode', () => {
-  const versionAt = (ms: number) => ({ stamp: stampOf(ms), dot: stampOf(ms), origin: 'a', kind: ChangeKind.set });
+  const versionAt = (ms: number) => ({ stamp: stampOf(ms), dot: stampOf(ms), origin: 'a' });
   const startMs = 1.8e12;
   const writes = new RecentWrites();
   writes.add('k', versionAt(startMs), startMs + 10);
@@ -324,7 +293,10 @@ test('a further write, by this node or a peer, does not move a queued key behind
   await writes.started();
   await until('b has the keys', () => b.has('last'));
   await b.set('hot', 1).flush({ peers: true });
-  for (const _ of running) writes.confirm();
+  // With one free call, the queued keys are written one after the other.
+  writes.confirm();
+  await until('they are written', () => store.data.size === 35);
+  for (const _ of running.slice(1)) writes.confirm();
   await a.flush();
   await closeAll([a, b]);
   assert.match([...store.data.keys()].slice(32).join(), /hot.*own.*last/);

@@ -1,6 +1,5 @@
 import { QueueMap } from '#base';
 import type { SpaceMode } from '../core/memory/space.ts';
-import type { Change } from '../core/record/change.ts';
 import { msOf } from '../core/record/cluster-time.ts';
 import { compareVersions, type Version } from '../core/record/version.ts';
 
@@ -9,16 +8,14 @@ const maxKeys = 10_000;
 /** How far the cluster times of two nodes can differ, in milliseconds. It is about the delay of a message. */
 const timeErrorMs = 50;
 
-type VersionAndKind = Version & Pick<Change, 'kind'>;
-
-interface FinishedWrite extends VersionAndKind {
+interface FinishedWrite extends Version {
   /** The cluster time at which the store confirmed the write. */
   readonly endedAtMs: number;
 }
 
 /**
- * This node's latest writes to the second tier. A store has no conditional writes, so a slow write can overwrite
- * another node's newer one. The slow node finds that out when the newer record reaches it, and then writes it again.
+ * This node's latest plain writes to the second tier. In a store without a conditional write, a slow write can overwrite
+ * another node's newer one. The slow node finds that out when the newer record reaches it, and then merges it again.
  *
  * Example: a starts to save k. b deletes k, and its deletion reaches the store first. The deletion was issued before
  * a's write ended, so a repeats it.
@@ -26,18 +23,10 @@ interface FinishedWrite extends VersionAndKind {
 export class RecentWrites {
   readonly #writes = new QueueMap<string, FinishedWrite>();
 
-  add(storeKey: string, { stamp, dot, origin, kind }: VersionAndKind, endedAtMs: number): void {
+  add(storeKey: string, { stamp, dot, origin }: Version, endedAtMs: number): void {
     this.#writes.delete(storeKey);
-    this.#writes.set(storeKey, { stamp, dot, origin, kind, endedAtMs });
+    this.#writes.set(storeKey, { stamp, dot, origin, endedAtMs });
     if (this.#writes.size > maxKeys) this.#writes.delete(this.#writes.oldestKey()!);
-  }
-
-  lastWriteOf(storeKey: string): VersionAndKind | undefined {
-    return this.#writes.get(storeKey);
-  }
-
-  forget(storeKey: string): void {
-    this.#writes.delete(storeKey);
   }
 
   /** Whether this node may have overwritten another node's record with an older one. */

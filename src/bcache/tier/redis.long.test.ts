@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import KeyvRedis from '@keyv/redis';
 import { Keyv } from 'keyv';
-import { freePort, until } from '#testing';
+import { freePort, HandClock, until } from '#testing';
 import { MemoryHub } from '../bus/memory-bus.ts';
 import { createCache } from '../cache.ts';
 import { RedisServer, skipRedis } from '../test/redis.ts';
@@ -97,7 +97,9 @@ test('after a Redis server was killed and restarted under load, it has all write
     cache.set('k', 'value', '1h');
     await cache.flush();
     assert.ok(Number(await redis.ask('PTTL', 'other::bcache::k')) > 0, await redis.ask('KEYS', 'other*'));
+    cache.delete('k');
     await cache.close();
+    assert.equal(await redis.ask('EXISTS', 'other::bcache::k'), '1', 'the deletion is a record');
   } finally {
     for (const client of clients) await client.disconnect(true).catch(() => {});
     await redis.remove();
@@ -141,4 +143,42 @@ test('after one of three servers in cluster mode was killed and restarted under 
     for (const client of clients) await client.disconnect(true).catch(() => {});
     for (const server of servers) await server.remove();
   }
+});
+
+test('Redis merges writes by version, and still deletes if it is full or denies scripts', {
+  skip: skipRedis,
+}, async (context) => {
+  const redis = await RedisServer.create();
+  const store = new KeyvRedis(`redis://127.0.0.1:${redis.port}`);
+  context.after(() => store.disconnect(true).finally(() => redis.remove()));
+  const warnings: string[] = [];
+  const logger = { debug() {}, info() {}, warn: (_: object, text: string) => void warnings.push(text), error() {} };
+  const clock = new HandClock();
+  const start = (startClock = clock) => createCache<string>({ store, clock: startClock, logger });
+  const readAll = async (): Promise<string[]> => {
+    await using restarted = await start();
+    return [...(await restarted.async.getMany(['a', 'b', 'c'])).values()];
+  };
+  clock.pass(100);
+  await using cache = await start();
+  cache.set('a', 'new').set('b', 'new', '1h').delete('c');
+  await cache.flush();
+  await (await start(new HandClock())).set('a', 'old').set('b', 'old').set('c', 'old').close();
+  assert.deepEqual(await readAll(), ['new', 'new']);
+  const ttlsMs = await Promise.all(
+    ['a', 'b', 'c'].map(async (key) => Number(await redis.ask('PTTL', `bcache::${key}`))),
+  );
+  assert.deepEqual([ttlsMs[0], ttlsMs[1]! > 100_000, ttlsMs[2]! > 0 && ttlsMs[2]! <= 100_000], [-1, true, true]);
+
+  await redis.ask('CONFIG', 'SET', 'maxmemory', '1');
+  cache.delete('a');
+  await cache.flush();
+  await redis.ask('CONFIG', 'SET', 'maxmemory', '0');
+  assert.deepEqual([await readAll(), warnings], [['new'], []]);
+
+  await redis.ask('ACL', 'SETUSER', 'default', '-@scripting');
+  cache.set('a', 'plain').set('c', 'plain').delete('b');
+  await cache.flush();
+  assert.deepEqual([await readAll(), await redis.ask('EXISTS', 'bcache::b')], [['plain', 'plain'], '0']);
+  assert.match(warnings.join('\n'), /^the second-tier store denies scripts[^\n]*$/);
 });

@@ -3,6 +3,7 @@ import { toError } from '../events/foreign.ts';
 import { atEndOfTurn } from '../time/turn.ts';
 import { singleFlight } from '../time/wait.ts';
 import { Breaker, type BreakerOptions } from './breaker.ts';
+import { ScriptsDenied, type Swap, type Swapper, type SwapResult, swapperOf } from './swap.ts';
 import { TimeLimit } from './time-limit.ts';
 
 /** A Keyv instance, or a storage adapter for Keyv 5 or 6 (`@keyv/redis`, `@keyv/postgres`, `@keyv/memcache`, …). */
@@ -13,6 +14,12 @@ export interface KeyvStore {
   getMany?(keys: string[]): unknown;
   /** Keyv 6 and its adapters use the field `expires`, which is an absolute Unix time. */
   setMany?(entries: { key: string; value: string; ttl?: number }[]): unknown;
+  /**
+   * A conditional write, with which a late write cannot replace a newer one. It must atomically store `value` only if the
+   * key holds `expected`, where undefined means no value. It returns true, or otherwise what the key holds instead.
+   * `ttl` is in milliseconds.
+   */
+  swap?(key: string, expected: string | undefined, value: string, ttl?: number): unknown;
   on?(event: 'error', listener: (error: Error) => void): unknown;
   readonly capabilities?: unknown;
 }
@@ -27,19 +34,33 @@ export interface StoreEntry {
   readonly ttlMs: number | undefined;
 }
 
+/** A conditional change of one key. */
+export interface Update {
+  /** The key in the store. */
+  readonly name: string;
+  /** What the key probably holds. Default nothing. */
+  readonly expected?: string | undefined;
+  /** Whether deleting the key is better than failing, if the store is full. */
+  readonly isDeletion?: boolean;
+  /** Returns what must replace the key's text, or undefined if it stays. It is called again after each conflict. */
+  merge(text: string | undefined): StoreEntry | undefined;
+}
+
+export interface GuardOptions extends BreakerOptions {
+  /** Called once if the store turns out not to allow its conditional write. */
+  readonly onPlainWrites: (cause: Error) => void;
+}
+
 /** A failed write, with the details that decide whether and when it can be retried. */
 export class WriteError extends Error {
   /** Whether the store is healthy, which means that it rejected this particular value. */
   readonly isRejected: boolean;
-  /** Whether the store reported the error as an event, which may belong to another call. */
-  readonly isUncertain: boolean;
-  /** Resolves when the store call finishes, with true if it succeeded. A later write must wait for this. */
+  /** Resolves when the store call finishes, with true if it succeeded. A later plain write must wait for this. */
   readonly ended: Promise<boolean>;
 
-  constructor(cause: unknown, fields: Pick<WriteError, 'isRejected' | 'isUncertain' | 'ended'>) {
+  constructor(cause: unknown, fields: Pick<WriteError, 'isRejected' | 'ended'>) {
     super(toError(cause).message, { cause });
     this.isRejected = fields.isRejected;
-    this.isUncertain = fields.isUncertain;
     this.ended = fields.ended;
   }
 }
@@ -71,21 +92,27 @@ export class GuardedStore {
   readonly #clock: Clock;
   readonly #timeLimit: TimeLimit;
   readonly #usesAbsoluteExpiry: boolean;
+  readonly #onPlainWrites: (cause: Error) => void;
+  #swapper: Swapper | undefined;
+  /** The cause of the last failed call. */
+  lastError: Error | undefined;
   #hasResponded = false;
   /** Whether the store parses its results as JSON, as the memcached adapter does when used without a Keyv instance. */
   #parsesJson = false;
   /** A call compares this count before and after it runs, to detect errors that the store reports only as events. */
   #errorEventCount = 0;
   #lastErrorEvent: Error | undefined;
-  /** Runs a health check, which is shared by all calls that fail while it is in progress. */
-  readonly #checkHealth = singleFlight(() => this.#probeHealth());
+  /** Returns whether the store works. All calls that fail while this check is in progress share it. */
+  readonly checkHealth: () => Promise<boolean> = singleFlight(() => this.#probeHealth());
   /** Whether the store supports long TTLs. Undefined until a value with a long TTL has been written. */
   #supportsLongTtl: boolean | undefined;
   /** The reads of this turn, which are sent as one call. */
   #pendingReads = new Map<string, PendingCall[]>();
 
-  constructor(store: KeyvStore, timeoutMs: number, options: BreakerOptions) {
+  constructor(store: KeyvStore, timeoutMs: number, options: GuardOptions) {
     this.#store = store;
+    this.#swapper = swapperOf(store, () => options.clock.wallMs());
+    this.#onPlainWrites = options.onPlainWrites;
     this.#clock = options.clock;
     this.#timeLimit = new TimeLimit(timeoutMs, options.clock);
     this.breaker = new Breaker(options);
@@ -113,6 +140,57 @@ export class GuardedStore {
     });
   }
 
+  /** Whether the store has a conditional write, as far as is known. */
+  get isConditional(): boolean {
+    return this.#swapper !== undefined;
+  }
+
+  /** Whether many writes are cheaper in one call. */
+  get prefersBatches(): boolean {
+    return this.#swapper?.prefersBatches ?? typeof this.#store.setMany === 'function';
+  }
+
+  /**
+   * Changes each key atomically, and rejects like `set`. Returns false if the store has no conditional write, in which
+   * case the caller must use plain writes.
+   */
+  async update(updates: readonly Update[]): Promise<boolean> {
+    for (let open = updates; ; ) {
+      const swaps: Swap[] = [];
+      open = open.filter(({ expected, merge }) => {
+        const entry = merge(expected);
+        return entry !== undefined && swaps.push({ ...entry, expected }) > 0;
+      });
+      if (open.length === 0) return true;
+      const results = await this.#write(() => this.#swap(swaps, open), undefined, swaps.length);
+      if (results === undefined) return false;
+      open = open.flatMap((update, at) => (results[at] === true ? [] : { ...update, expected: results[at] }));
+    }
+  }
+
+  /** Returns undefined if the store has no conditional write. */
+  async #swap(swaps: readonly Swap[], updates: readonly Update[]): Promise<SwapResult[] | undefined> {
+    try {
+      const results = await this.#swapper?.swap(swaps);
+      // This would repeat forever. It happens if another program has stored binary data.
+      if (results?.some((result, at) => result === swaps[at]!.expected))
+        throw new Error('failed to replace a value in the store, although it has not changed');
+      return results;
+    } catch (thrown) {
+      const error = toError(thrown);
+      if (error instanceof ScriptsDenied) {
+        if (this.isConditional) this.#onPlainWrites(error);
+        this.#swapper = undefined;
+        return undefined;
+      }
+      if (!isFull(error)) throw error;
+      const deletions = updates.filter(({ isDeletion }) => isDeletion);
+      await Promise.all(deletions.map(({ name }) => this.#store.delete(name)));
+      if (deletions.length < updates.length) throw error;
+      return updates.map(() => true);
+    }
+  }
+
   /** Writes a value. Rejects with a `WriteError`, or with another error if the store is down. */
   async set(entry: StoreEntry): Promise<void> {
     const isLong = isLongTtl(entry);
@@ -125,13 +203,8 @@ export class GuardedStore {
     if (!this.#supportsLongTtl) await this.#set({ ...entry, ttlMs: undefined });
   }
 
-  #set({ name, text, ttlMs }: StoreEntry): Promise<void> {
+  #set({ name, text, ttlMs }: StoreEntry): Promise<unknown> {
     return this.#write(() => this.#store.set(name, this.#toStoreValue(text), this.#expiryOf(ttlMs)), isFalse);
-  }
-
-  /** Whether the store supports `setMany`. */
-  get supportsSetMany(): boolean {
-    return typeof this.#store.setMany === 'function';
   }
 
   /** Writes several values in one call. Rejects like `set`, even if only some values were not written. */
@@ -163,15 +236,15 @@ export class GuardedStore {
     return ttlMs === undefined || !this.#usesAbsoluteExpiry ? ttlMs : this.#clock.wallMs() + ttlMs;
   }
 
-  delete(name: string): Promise<void> {
-    return this.#write(() => this.#store.delete(name));
+  async delete(name: string): Promise<void> {
+    await this.#write(() => this.#store.delete(name));
   }
 
   /**
    * Runs a write. `hasFailed` checks the result, because a Keyv instance with `emitErrors: false` reports a failure in
    * no other way. `writes` is the number of values that the call writes.
    */
-  #write(call: () => unknown, hasFailed: (result: unknown) => boolean = () => false, writes = 1): Promise<void> {
+  #write<T>(call: () => T, hasFailed: (result: unknown) => boolean = () => false, writes = 1): Promise<Awaited<T>> {
     const checkedCall = async (): Promise<unknown> => {
       const errorCountBefore = this.#errorEventCount;
       const result = await call();
@@ -180,7 +253,7 @@ export class GuardedStore {
       return result;
     };
     return new Promise((resolve, reject) =>
-      this.#call(checkedCall, { resolve: () => resolve(), reject, isWrite: true, writes }),
+      this.#call(checkedCall, { resolve: (result) => resolve(result as Awaited<T>), reject, isWrite: true, writes }),
     );
   }
 
@@ -235,7 +308,7 @@ export class GuardedStore {
     }
     const errorCountBefore = this.#errorEventCount;
     let callPromise: Promise<unknown>;
-    const fail = (thrown: unknown, { isUncertain = false } = {}): void => {
+    const fail = (thrown: unknown): void => {
       const healthCheck = this.#handleFailure(toError(thrown), admission, writes);
       if (!isWrite) reject(thrown);
       else {
@@ -243,9 +316,7 @@ export class GuardedStore {
           (result) => result === true || this.#errorEventCount === errorCountBefore,
           () => false,
         );
-        void healthCheck.then((isHealthy) =>
-          reject(new WriteError(thrown, { isRejected: isHealthy, isUncertain, ended })),
-        );
+        void healthCheck.then((isRejected) => reject(new WriteError(thrown, { isRejected, ended })));
       }
     };
     try {
@@ -260,8 +331,7 @@ export class GuardedStore {
     callPromise.then(
       (result) => {
         if (!tryCancelTimeout()) return;
-        if (this.#errorEventCount > errorCountBefore && !isSuccess(result, isWrite))
-          fail(this.#lastErrorEvent, { isUncertain: true });
+        if (this.#errorEventCount > errorCountBefore && !isSuccess(result, isWrite)) fail(this.#lastErrorEvent);
         else {
           this.breaker.recordSuccess();
           resolve(result);
@@ -277,7 +347,8 @@ export class GuardedStore {
    * Tests the store, and reports a failure to the breaker only if the test fails too. Returns whether the store works.
    */
   async #handleFailure(cause: Error, admission: 'call' | 'trial', count: number): Promise<boolean> {
-    const isHealthy = await this.#checkHealth();
+    this.lastError = cause;
+    const isHealthy = await this.checkHealth();
     if (isHealthy) this.breaker.recordSuccess();
     else this.breaker.recordFailure(cause, admission, count);
     return isHealthy;
@@ -301,6 +372,11 @@ export class GuardedStore {
 
 function isLongTtl({ ttlMs }: Pick<StoreEntry, 'ttlMs'>): boolean {
   return ttlMs !== undefined && ttlMs > longTtlMs;
+}
+
+/** Whether Redis or dcache has rejected a write because it has no memory left. */
+function isFull(error: Error): boolean {
+  return /\bOOM\b/.test(error.message) || ('code' in error && error.code === 'full');
 }
 
 function isFalse(result: unknown): boolean {

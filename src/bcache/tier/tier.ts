@@ -6,10 +6,9 @@ import type { KeyEvent } from '../events/events.ts';
 import type { FillLeases } from '../fill/fill-leases.ts';
 import type { Host } from '../node/host.ts';
 import { inNextTurn } from '../time/turn.ts';
-import { KeepAlive, singleFlight, withTimeout } from '../time/wait.ts';
-import { Marks } from './marks.ts';
-import { mayPrecede } from './recent-writes.ts';
+import { KeepAlive, withTimeout } from '../time/wait.ts';
 import { readRecord, storeKeyOf } from './record.ts';
+import { SavedMarks } from './saved-marks.ts';
 import { GuardedStore, type KeyvStore } from './store.ts';
 import { writeExclusively } from './write-exclusively.ts';
 import { StoreWriter } from './writer.ts';
@@ -20,28 +19,17 @@ const maxLostKeys = 1_000;
 const maxKeysInMessage = 5;
 /** Time limit for the lock around a counter's read and write, as a multiple of the store timeout. */
 const lockTimeoutFactor = 4;
-/** Delay before saving marks (cleared namespaces and invalidations), so that other nodes' marks can be included. */
-const saveDelayMs = 500;
 
 /**
  * The second tier: a store that all nodes share, for data that does not fit in their memory. An entry is stored as the
- * record that nodes exchange. Its version lets any node recognize an outdated entry, whoever wrote it.
+ * record that nodes exchange. The store is one more replica: it keeps the record with the higher version (`merger.ts`).
  */
 export class Tier {
   readonly #host: Host;
   readonly #store: GuardedStore;
   readonly #writer: StoreWriter;
   /** Records of cleared namespaces and invalidated tags and prefixes, which hide older entries in the store. */
-  readonly #marks = new Marks();
-  readonly #marksKey: string;
-  #areMarksRead = false;
-  #isSaveScheduled = false;
-  /** Increases with each change to the marks that this node must save. */
-  #marksRevision = 0;
-  #savedMarksRevision = 0;
-  /** The cluster time at which this node's last write of the marks ended. Infinity while one is running. */
-  #marksWrittenAtMs = Number.NEGATIVE_INFINITY;
-  #isClosed = false;
+  readonly #saved: SavedMarks;
   /** Values that were lost since the last `flush`. */
   #lostKeys: KeyEvent[] = [];
   #lostCount = 0;
@@ -52,25 +40,31 @@ export class Tier {
 
   constructor(host: Host, store: KeyvStore, leases: () => FillLeases) {
     this.#host = host;
-    const { clock, storeTimeoutMs, logger, cluster } = host.options;
-    this.#marksKey = `${encodeURIComponent(cluster)}#deleted`;
+    const { clock, storeTimeoutMs, logger } = host.options;
     this.#store = new GuardedStore(store, storeTimeoutMs, {
       clock,
-      onOpen: (cause) => logger.warn({ error: cause.message }, 'the second-tier store is down; continuing without it'),
+      onOpen: (cause) => {
+        logger.warn({ error: cause.message }, 'the second-tier store is down; continuing without it');
+        this.#writer.failWaits();
+      },
+      onPlainWrites: ({ message: error }) =>
+        logger.warn(
+          { error },
+          'the second-tier store denies scripts, so a late write can replace a newer value; allow EVAL to prevent this',
+        ),
       onClose: () => logger.info({ pending: this.pending }, 'the second-tier store recovered'),
     });
+    this.#saved = new SavedMarks(host, this.#store);
     this.#writer = new StoreWriter({
       host,
       store: this.#store,
       runExclusively: (change, write) =>
         host.isClosed ? write() : writeExclusively(leases(), change, storeTimeoutMs * lockTimeoutFactor, write),
       onLost: (change) => this.#onLost(change),
-      read: ({ space, key }, includesHidden) => this.#readStored(space, key, includesHidden),
-      onDropped: (stamp) => {
-        // A deletion never reached the store, so treat all values written up to its cluster time (`stamp`) as deleted.
-        this.#marks.raiseFloor(stamp);
-        this.#scheduleMarksWrite();
-      },
+      readMarks: async () => (this.#saved.isRead ? undefined : this.#saved.read()),
+      visible: (record) => this.#visible(record),
+      // A deletion never reached the store, so treat all values written up to its cluster time (`stamp`) as deleted.
+      onDropped: (stamp) => this.#saved.raiseFloor(stamp),
       onRejected: ({ space, key, value }, cause) => {
         const message = 'the store rejected a value; it is cached only in memory';
         logger.warn({ namespace: space, key: redactKey(key), bytes: value.length, error: cause.message }, message);
@@ -84,7 +78,7 @@ export class Tier {
 
   /** Number of writes that the store does not have yet. Unsaved marks count as one write. */
   get pending(): number {
-    return this.#writer.pending + (this.#savedMarksRevision < this.#marksRevision ? 1 : 0);
+    return this.#writer.pending + (this.#saved.isPending ? 1 : 0);
   }
 
   /**
@@ -109,26 +103,24 @@ export class Tier {
     return undefined;
   }
 
-  /**
-   * Reads a key's record from the store. A record that a mark has deleted is returned only with `includesHidden`. Rejects
-   * if the store does not respond.
-   */
-  async #readStored(space: string, key: string, includesHidden = false): Promise<Change | undefined> {
+  /** Reads a key's record from the store. Rejects if the store does not respond. */
+  async #readStored(space: string, key: string): Promise<Change | undefined> {
     if (this.isDown && this.#store.breaker.waitMs > 0) throw new Error('skipped the request because the store is down');
     try {
       const pendingRead = this.#store.get(this.#storeKeyOf(space, key));
-      const text = this.#areMarksRead
-        ? await pendingRead
-        : (await Promise.all([pendingRead, this.#readMarksOnce()]))[0];
+      const text = this.#saved.isRead ? await pendingRead : (await Promise.all([pendingRead, this.#saved.read()]))[0];
       const change = readRecord(text);
       const isRequestedKey = change?.space === space && change.key === key;
-      if (!isRequestedKey) return undefined;
-      return includesHidden || !this.#marks.covers(change) ? this.#adjustForSuspensions(change) : undefined;
+      return isRequestedKey ? this.#visible(change) : undefined;
     } catch (error) {
       // The breaker reports the failure. Deletions that were saved meanwhile must be read again.
-      this.#areMarksRead = false;
+      this.#saved.isRead = false;
       throw error;
     }
+  }
+
+  #visible(stored: Change): Change | undefined {
+    return this.#saved.marks.covers(stored) ? undefined : this.#adjustForSuspensions(stored);
   }
 
   /** Shortens a record's TTL by the time that the machine was suspended. Returns undefined if that expires it. */
@@ -148,21 +140,19 @@ export class Tier {
     this.#writer.write(this.#storeKeyOf(change.space, change.key), change);
   }
 
-  /** Call this with each record from a peer, so that no older write of this node replaces it in the store. */
+  /** Call this with each record from a peer, so that no older plain write of this node replaces it in the store. */
   received(record: Change): void {
+    if (this.#store.isConditional) return;
     // Counters are merged with the store's content under a lock instead.
     const isPlainWrite =
       record.kind === ChangeKind.delete || (record.kind === ChangeKind.set && !isCounter(record.tags));
-    if (isPlainWrite) this.#writer.supersede(this.#storeKeyOf(record.space, record.key), record);
+    if (isPlainWrite) this.#writer.repair(this.#storeKeyOf(record.space, record.key), record);
   }
 
-  /**
-   * Remembers that a namespace was cleared, or a tag or prefix invalidated. The node that made the change
-   * (`isLocal`) saves it to the store. So does a node whose own write of the marks may have overwritten it.
-   */
+  /** Remembers that a namespace was cleared, or a tag or prefix invalidated, by this node (`isLocal`) or a peer. */
   mark(change: Change, isLocal: boolean): void {
-    if (this.#marks.add(change) && (isLocal || mayPrecede(change, this.#marksWrittenAtMs))) this.#scheduleMarksWrite();
-    if (this.#hasWarnedOfMarks || !this.#marks.old.isWidened) return;
+    this.#saved.add(change, isLocal);
+    if (this.#hasWarnedOfMarks || !this.#saved.marks.old.isWidened) return;
     this.#hasWarnedOfMarks = true;
     this.#host.options.logger.warn(
       {},
@@ -176,21 +166,24 @@ export class Tier {
     await withTimeout(clock, storeTimeoutMs, this.#writer.waitForWrites(this.#storeKeyOf(space, key)));
   }
 
-  /** Resolves when the store has all writes. Rejects with a `CacheError` if it is down, or if writes were lost. */
+  /** Resolves when the store has all earlier writes. Rejects with a `CacheError` if it fails, or if writes were lost. */
   async flush(): Promise<void> {
-    const isWritten = await this.#flush();
+    const isWritten = await this.#saveMarksAfter(this.#writer.waitForWrites());
     const lostWritesError = this.#takeLostError();
     if (lostWritesError !== undefined) throw lostWritesError;
-    if (!isWritten) throw new CacheError('store-unavailable', `the store is down; ${this.pending} writes are pending`);
+    if (isWritten) return;
+    const { lastError: cause } = this.#store;
+    const message = `the store is down; ${this.pending} writes are pending${cause ? `. Its last error was: ${cause.message}` : ''}`;
+    throw new CacheError('store-unavailable', message, cause && { cause });
   }
 
-  /** Waits for all writes and saves the marks. Returns whether the store has both. */
-  async #flush(): Promise<boolean> {
+  /** Waits for `writes`, which can change the marks, and then saves those. Returns whether the store has both. */
+  async #saveMarksAfter(writes: Promise<boolean>): Promise<boolean> {
     const keepAlive = new KeepAlive(this.#host.options.clock);
     keepAlive.begin();
     try {
-      const isWritten = await this.#writer.waitForWrites();
-      return (await this.#saveMarks()) && isWritten;
+      const isWritten = await writes;
+      return (await this.#saved.save()) && isWritten;
     } finally {
       keepAlive.end();
     }
@@ -199,9 +192,14 @@ export class Tier {
   /** Waits at most `timeoutMs` for the remaining writes. The application closes the store itself. */
   async close(timeoutMs: number): Promise<void> {
     const { clock, logger } = this.#host.options;
-    await withTimeout(clock, timeoutMs, this.#flush());
+    // A key that keeps failing must not hold up the marks.
+    await withTimeout(
+      clock,
+      timeoutMs,
+      Promise.all([this.#writer.drain(), this.#saved.save()]).then(() => this.#saved.save()),
+    );
     if (this.pending > 0) logger.warn({ pending: this.pending }, 'closing with writes that did not reach the store');
-    this.#isClosed = true;
+    this.#saved.close();
     this.#writer.close();
   }
 
@@ -242,53 +240,4 @@ export class Tier {
   #storeKeyOf(space: string, key: string): string {
     return storeKeyOf(this.#host.options.cluster, space, key);
   }
-
-  #scheduleMarksWrite(): void {
-    this.#marksRevision++;
-    if (this.#isSaveScheduled) return;
-    this.#isSaveScheduled = true;
-    this.#host.options.clock.after(saveDelayMs, () => {
-      this.#isSaveScheduled = false;
-      void this.#saveMarks();
-    });
-  }
-
-  readonly #readMarksOnce = singleFlight(async () => {
-    await this.#readMarks();
-    this.#areMarksRead = true;
-  });
-
-  /** Loads the marks of all namespaces, which are stored under a single key. */
-  async #readMarks(): Promise<void> {
-    const text = await this.#store.get(this.#marksKey);
-    if (typeof text !== 'string') return;
-    // The next write must be newer than these deletions.
-    this.#host.replica.replicator.observe(this.#marks.merge(text));
-  }
-
-  /** Waits until the store has the current marks. Returns false if a write fails. */
-  async #saveMarks(): Promise<boolean> {
-    const revision = this.#marksRevision;
-    // A write that is already running may lack the latest marks, in which case a second one follows.
-    while (this.#savedMarksRevision < revision) if (!(await this.#writeMarks())) return false;
-    return true;
-  }
-
-  readonly #writeMarks = singleFlight(async (): Promise<boolean> => {
-    try {
-      // Read first, to preserve any marks that other nodes have saved in the meantime.
-      await this.#readMarks();
-      const revision = this.#marksRevision;
-      this.#marksWrittenAtMs = Number.POSITIVE_INFINITY;
-      await this.#store.set({ name: this.#marksKey, text: this.#marks.toText(), ttlMs: undefined });
-      this.#savedMarksRevision = revision;
-      return true;
-    } catch {
-      if (!this.#isClosed) this.#scheduleMarksWrite();
-      return false;
-    } finally {
-      this.#host.advance();
-      this.#marksWrittenAtMs = this.#host.replica.replicator.nowMs;
-    }
-  });
 }

@@ -3,20 +3,23 @@ import { type Change, ChangeKind, noBytes } from '../core/record/change.ts';
 import { isCounter } from '../core/record/counter.ts';
 import type { Host } from '../node/host.ts';
 import type { Tickets } from './tickets.ts';
+import { holdsCounter } from './winner.ts';
 
 /** A write that the store does not have yet. */
 export interface PendingWrite {
+  /** The key in the store. */
+  readonly storeKey: string;
   /** The record to write. Its value may be left empty while the cache holds it. */
   readonly change: Change;
-  /** How many times the store has rejected the value. */
+  /** Whether the record came from a peer, and is written only because a plain write may have replaced it. */
+  readonly isRepair: boolean;
+  /** How many times a working store has rejected the write. */
   readonly rejections: number;
-  /** Whether to run this write with no concurrent writes, to determine whether an error event belongs to it. */
-  readonly isExclusive: boolean;
   /**
-   * A `change` is this node's own. The others write a peer's newer record: a `replacement` instead of a queued change,
-   * and a `repair` after a write that may have overwritten the record.
+   * Cluster time minus monotonic time when the write was queued. Reading a record of a wrong clock moves the cluster time
+   * forward, and this write must still recognize the records of that clock.
    */
-  readonly reason: 'change' | 'replacement' | 'repair';
+  readonly clockOffsetMs: number;
 }
 
 export interface QueueOptions {
@@ -31,7 +34,7 @@ export interface QueueOptions {
 }
 
 /** Memory overhead of a queued write whose value is not in the cache. */
-const overheadBytes = 200;
+export const overheadBytes = 200;
 
 /**
  * Pending second-tier writes, oldest first. Only the latest write for each key is kept.
@@ -72,18 +75,30 @@ export class WriteQueue {
   }
 
   /** Queues a write, replacing the key's previous one. Counters are merged instead. */
-  add(
-    storeKey: string,
-    change: Change,
-    { rejections = 0, isExclusive = false, reason = 'change' }: Partial<PendingWrite> = {},
-  ): void {
-    const previousWrite = this.#writes.get(storeKey);
-    if (previousWrite !== undefined) change = this.#mergeCounter(change, previousWrite.change);
+  add(storeKey: string, change: Change, isRepair: boolean): void {
+    const { nowMs, monotonicMs } = this.#options.host.replica.replicator;
     this.#tickets.queued(storeKey);
+    this.#add({ storeKey, change, isRepair, rejections: 0, clockOffsetMs: nowMs - monotonicMs });
+  }
+
+  /** Queues a failed write again. A newer write of its key replaces it, but takes over the parts of a counter. */
+  retry(write: PendingWrite): void {
+    const newerWrite = this.get(write.storeKey);
+    this.#tickets.requeued(write.storeKey);
+    if (newerWrite === undefined) this.#add(write);
+    else if (isCounter(write.change.tags))
+      this.#add({ ...newerWrite, change: this.#mergeCounter(newerWrite.change, write.change) });
+  }
+
+  #add(write: PendingWrite): void {
+    const { storeKey } = write;
+    const previousWrite = this.#writes.get(storeKey);
+    if (previousWrite !== undefined)
+      write = { ...write, change: this.#mergeCounter(write.change, previousWrite.change) };
     // The key keeps its place. Otherwise, a key that changes often would never reach the front of a long queue.
     this.#releaseBytes(storeKey);
-    const heldBy = this.#options.host.replica.store.holds(change) ? 'queue-and-cache' : 'queue-only';
-    this.#enqueue(storeKey, { change, rejections, isExclusive, reason }, heldBy);
+    const isInCache = this.#options.host.replica.store.holds(write.change);
+    this.#enqueue(storeKey, write, isInCache ? 'queue-and-cache' : 'queue-only');
     this.#enforceByteLimit();
   }
 
@@ -99,8 +114,8 @@ export class WriteQueue {
   }
 
   /** Dequeues a key's write and returns it with the key's current value. The caller must end its ticket. */
-  take(storeKey: string): PendingWrite | undefined {
-    const write = this.get(storeKey);
+  take(storeKey: string): PendingWrite {
+    const write = this.get(storeKey)!;
     this.#remove(storeKey);
     this.#tickets.started(storeKey);
     return write;
@@ -140,7 +155,7 @@ export class WriteQueue {
 
   /** Merges a counter with its queued parts, which the cache may have evicted. */
   #mergeCounter(change: Change, queuedChange: Change): Change {
-    return isCounter(change.tags) ? this.#options.host.replica.joinCounters(change, queuedChange) : change;
+    return holdsCounter(change) ? this.#options.host.replica.joinCounters(change, queuedChange) : change;
   }
 
   /** Adds a write and counts its memory. If the cache also holds the value, the queue may later drop its copy. */
@@ -187,14 +202,10 @@ export class WriteQueue {
 
   /** Replaces a lost value with a deletion, because a miss is better than a stale value. */
   #replaceWithDeletion(storeKey: string): void {
-    const { change } = this.#writes.get(storeKey)!;
+    const write = this.#writes.get(storeKey)!;
     this.#remove(storeKey);
-    this.#enqueue(
-      storeKey,
-      { change: deletionOf(change), rejections: 0, isExclusive: false, reason: 'change' },
-      'queue-only',
-    );
-    this.#options.onLost(change);
+    this.#enqueue(storeKey, { ...write, change: deletionOf(write.change), rejections: 0 }, 'queue-only');
+    this.#options.onLost(write.change);
   }
 
   #dropDeletion(storeKey: string): void {

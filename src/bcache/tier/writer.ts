@@ -1,105 +1,116 @@
 import { pause } from '#base';
-import { type Change, ChangeKind, isWithdrawal } from '../core/record/change.ts';
-import { isCounter } from '../core/record/counter.ts';
+import { type Change, ChangeKind } from '../core/record/change.ts';
 import { compareVersions } from '../core/record/version.ts';
+import { toError } from '../events/foreign.ts';
 import { inNextTurn } from '../time/turn.ts';
+import { Merger, type MergerOptions } from './merger.ts';
 import { RecentWrites } from './recent-writes.ts';
-import { writeRecord } from './record.ts';
-import { type GuardedStore, type StoreEntry, WriteError } from './store.ts';
+import { WriteError } from './store.ts';
 import { Tickets } from './tickets.ts';
-import { deletionOf, type PendingWrite, type QueueOptions, WriteQueue } from './write-queue.ts';
+import { holdsCounter } from './winner.ts';
+import { deletionOf, overheadBytes, type PendingWrite, type QueueOptions, WriteQueue } from './write-queue.ts';
 
-export interface WriterOptions extends QueueOptions {
-  readonly store: GuardedStore;
-  /** Reads the record of a key from the store. Rejects if the store does not respond. */
-  readonly read: (change: Change, includesHidden?: boolean) => Promise<Change | undefined>;
-  /** Runs `write` under a best-effort, cluster-wide lock on the key. */
-  readonly runExclusively: (change: Change, write: () => Promise<void>) => Promise<void>;
-  /** Called when the store has repeatedly rejected a value. The key is deleted from the store instead. */
+export interface WriterOptions extends QueueOptions, Omit<MergerOptions, 'onPlainWrite'> {
+  /** Called when the store has repeatedly rejected a value, and has accepted the deletion of its key instead. */
   readonly onRejected: (change: Change, cause: Error) => void;
 }
 
 const maxConcurrentCalls = 32;
-/** A batch ends once it has this many values, or exceeds this size in bytes. */
-const maxBatchValues = 500;
+/** A batch ends once it has this many writes, or exceeds this size in bytes. */
+const maxBatchWrites = 500;
 const maxBatchBytes = 1024 * 1024;
-/** How long to wait for a failed call to end before it counts as lost, in milliseconds. */
+/** The limit for the writes that have left the queue, including those that wait for a retry. */
+const maxRunningBytes = maxConcurrentCalls * maxBatchBytes;
+/** Number of rejections by a working store after which a value is replaced by its deletion, or `flush` gives up. */
+const maxRejections = 5;
+/** `flush` gives up on the store after this many failures or timeouts in a row, even if the breaker is still closed. */
+const maxFlushFailures = 3;
+/** How long a store may still execute a plain write that has timed out, in milliseconds. */
 const outcomeTimeoutMs = 30_000;
-/** Number of rejections after which a value is dropped. */
-const maxRejections = 3;
-const minRetryDelayMs = 50;
-
-type NamedWrite = readonly [storeKey: string, write: PendingWrite];
+const retryDelayMs = 50;
+/** The delay between further attempts once a key has had `maxRejections`. */
+const slowRetryDelayMs = 1_000;
 
 /**
  * Writes to the second tier in the background. Writes to the same key never overlap, and only the latest value is
- * written. Writes stay queued while the store is down, and are batched if it supports `setMany`.
+ * written. A write is retried until it succeeds, and its failure affects no other key.
  */
 export class StoreWriter {
-  readonly #options: WriterOptions;
   readonly queue: WriteQueue;
-  readonly #inFlight = new Map<string, PendingWrite>();
+  readonly #options: WriterOptions;
+  readonly #merger: Merger;
+  readonly #tickets = new Tickets();
+  readonly #running = new Map<string, PendingWrite>();
   readonly #recentWrites = new RecentWrites();
-  /** Whether a write is in flight that must run with no concurrent writes. */
-  #isExclusiveWriteRunning = false;
+  #runningBytes = 0;
   #activeCalls = 0;
   #isPumpScheduled = false;
   #isClosed = false;
-  readonly #tickets = new Tickets();
 
   constructor(options: WriterOptions) {
+    const { host } = options;
     this.#options = options;
     this.queue = new WriteQueue(options, this.#tickets);
+    const onPlainWrite = (storeKey: string, change: Change): void => {
+      host.advance();
+      this.#recentWrites.add(storeKey, change, host.replica.replicator.nowMs);
+    };
+    this.#merger = new Merger({ ...options, onPlainWrite });
   }
 
   /** Number of writes that are not in the store yet. */
   get pending(): number {
-    return this.queue.size + this.#inFlight.size;
+    return this.queue.size + this.#running.size;
   }
 
-  write(storeKey: string, change: Change): void {
-    // A withdrawal must spare a newer value that a peer has saved.
-    this.queue.add(storeKey, change, isWithdrawal(change) ? { reason: 'replacement' } : undefined);
+  write(storeKey: string, change: Change, isRepair = false): void {
+    this.queue.add(storeKey, change, isRepair);
     this.#schedulePump();
   }
 
-  /** Writes a peer's record too, if an older write of this node may reach the store after it, or may have done so. */
-  supersede(storeKey: string, record: Change): void {
-    const queuedWrite = this.queue.peek(storeKey);
-    const pendingWrite = queuedWrite ?? this.#inFlight.get(storeKey);
+  /** Merges a peer's record too, if a plain write of this node may replace it in the store, or may have done so. */
+  repair(storeKey: string, record: Change): void {
+    const pendingWrite = this.queue.peek(storeKey) ?? this.#running.get(storeKey);
     const { mode } = this.#options.host.replica.store.space(record.space);
     const isAtRisk =
       pendingWrite === undefined
         ? this.#recentWrites.mayHaveOverwritten(storeKey, record, mode)
         : compareVersions(record, pendingWrite.change) > 0;
-    if (!isAtRisk) return;
-    const reason = queuedWrite === undefined || queuedWrite.reason === 'repair' ? 'repair' : 'replacement';
     // Copy the value, because it is a view of a whole message.
-    this.queue.add(storeKey, { ...record, value: new Uint8Array(record.value) }, { reason });
-    this.#schedulePump();
+    if (isAtRisk) this.write(storeKey, { ...record, value: new Uint8Array(record.value) }, /* isRepair */ true);
   }
 
   /** The latest write to a key that the store may not have yet. */
   pendingWriteOf(storeKey: string): PendingWrite | undefined {
-    return this.queue.get(storeKey) ?? this.#inFlight.get(storeKey);
+    return this.queue.get(storeKey) ?? this.#running.get(storeKey);
   }
 
   /**
-   * Waits for the earlier writes of a key, or of all keys, to reach the store. Returns false if the store is down or this writer is
-   * closed while writes are still pending.
+   * Waits for the earlier writes of a key, or of all keys, to reach the store. Returns false if the store is down, if it
+   * keeps rejecting one of them, or if this writer is closed.
    */
   async waitForWrites(storeKey?: string): Promise<boolean> {
     if (!this.#tickets.isOpen(storeKey)) return true;
     return !this.#isClosed && !this.#options.store.breaker.isOpen && this.#tickets.wait(storeKey);
   }
 
-  close(): void {
-    this.#isClosed = true;
+  /** Waits until no write is left, or the store is down. Unlike `waitForWrites`, it includes repairs and retries. */
+  async drain(): Promise<void> {
+    while (this.pending > 0 && !this.#isClosed && !this.#options.store.breaker.isOpen) await this.#tickets.wait();
+  }
+
+  /** Call this when the circuit breaker opens. */
+  failWaits(): void {
     this.#tickets.fail();
   }
 
+  close(): void {
+    this.#isClosed = true;
+    this.failWaits();
+  }
+
   #schedulePump(delayMs = 0): void {
-    if (this.#isPumpScheduled || this.#isClosed) return;
+    if (this.#isPumpScheduled || this.#isClosed || this.queue.size === 0) return;
     this.#isPumpScheduled = true;
     const pump = (): void => {
       this.#isPumpScheduled = false;
@@ -109,212 +120,98 @@ export class StoreWriter {
     else inNextTurn(pump);
   }
 
-  /** Starts queued writes, up to the concurrency limit. */
+  /** Starts queued writes, up to the limits. While the breaker is open, it sends only a single write as a trial. */
   #pump(): void {
     const { breaker } = this.#options.store;
-    if (this.#isClosed) return;
-    if (breaker.waitMs > 0) {
+    if (this.#isClosed || breaker.waitMs > 0) {
       this.#schedulePump(breaker.waitMs);
       return;
     }
-    // While the breaker is open, send only a single trial write.
     const callLimit = breaker.isOpen ? 1 : maxConcurrentCalls;
-    for (const [storeKey, { isExclusive }] of this.queue.all()) {
-      const isAtLimit = this.#activeCalls >= (isExclusive ? 1 : callLimit);
-      if (isAtLimit || this.#isExclusiveWriteRunning) return;
-      if (this.#inFlight.has(storeKey)) continue;
-      this.#isExclusiveWriteRunning = isExclusive;
-      const mustSendAlone = isExclusive || breaker.isOpen;
-      void this.#send(mustSendAlone ? [this.#take(storeKey)] : this.#takeBatch(storeKey));
-    }
-  }
-
-  /** Dequeues a key's write and marks it as in flight. */
-  #take(storeKey: string): NamedWrite {
-    const write = this.queue.take(storeKey)!;
-    this.#inFlight.set(storeKey, write);
-    return [storeKey, write];
-  }
-
-  /** Dequeues a key's write, and other writes that can share its batch. */
-  #takeBatch(firstKey: string): NamedWrite[] {
-    const batch = [this.#take(firstKey)];
-    if (!this.#options.store.supportsSetMany || !this.#isBatchable(batch[0]![1])) return batch;
+    let batch: PendingWrite[] = [];
     let batchBytes = 0;
-    for (const [storeKey, write] of this.queue.all()) {
-      if (batch.length === maxBatchValues || batchBytes > maxBatchBytes) break;
-      if (write.isExclusive || !this.#isBatchable(write) || this.#inFlight.has(storeKey)) continue;
-      const next = this.#take(storeKey);
-      batch.push(next);
-      batchBytes += next[1].change.value.length;
-    }
-    return batch;
-  }
-
-  /** Whether a write can be batched: it stores a value that is not a counter and has not been rejected before. */
-  #isBatchable({ change, rejections }: PendingWrite): boolean {
-    return change.kind === ChangeKind.set && rejections === 0 && !isCounter(change.tags);
-  }
-
-  /** Sends dequeued writes, and then schedules the next ones, with a delay if the store has failed. */
-  async #send(dequeued: readonly NamedWrite[]): Promise<void> {
-    this.#activeCalls++;
-    const repairs = dequeued.filter(([, { reason }]) => reason === 'repair');
-    if (repairs.length > 0) await Promise.all(repairs.map((repair) => this.#dropIfNeedless(repair)));
-    const writes = dequeued.filter(([storeKey, write]) => this.#inFlight.get(storeKey) === write);
-    let isStoreHealthy = true;
-    // A write that turned into a deletion needs a separate call.
-    const batch = writes.filter(([, write]) => this.#isBatchable(write));
-    const others = writes.filter(([, write]) => !this.#isBatchable(write));
-    if (batch.length > 1) isStoreHealthy = await this.#sendBatch(batch);
-    else others.push(...batch);
-    const results = await Promise.all(others.map(([storeKey, write]) => this.#sendOne(storeKey, write)));
-    const failedWrites = [...(isStoreHealthy ? [] : batch), ...others.filter((_, index) => !results[index])];
-    const failedKeys = new Set(failedWrites.map(([storeKey]) => storeKey));
-    const { host } = this.#options;
-    host.advance();
-    for (const [storeKey, { change }] of writes) {
-      this.#inFlight.delete(storeKey);
-      if (this.queue.has(storeKey) && failedKeys.has(storeKey)) this.#tickets.requeued(storeKey);
-      else this.#tickets.finished(storeKey);
-      this.#recentWrites.add(storeKey, change, host.replica.replicator.nowMs);
-    }
-    this.#activeCalls--;
-    if (this.#activeCalls === 0) this.#isExclusiveWriteRunning = false;
-    if (this.#options.store.breaker.isOpen) this.#tickets.fail();
-    const hasFailed = !isStoreHealthy || results.includes(false);
-    if (this.queue.size > 0)
-      this.#schedulePump(hasFailed ? Math.max(minRetryDelayMs, this.#options.store.breaker.waitMs) : 0);
-  }
-
-  /**
-   * Ends the repairs of a key if a later write has replaced this node's last one in the store. Each repair can overlap a
-   * further record, so they would otherwise continue for as long as a peer keeps writing the key.
-   */
-  async #dropIfNeedless([storeKey, { change }]: NamedWrite): Promise<void> {
-    const written = this.#recentWrites.lastWriteOf(storeKey) ?? change;
-    // A missing value is this node's fault only if it has deleted the key. Otherwise, a peer has deleted it.
-    const mayHaveDeleted = written.kind !== ChangeKind.set && change.kind === ChangeKind.set;
-    const isNeedless = await this.#options.read(change, /* includesHidden */ true).then(
-      (stored) => (stored === undefined ? !mayHaveDeleted : compareVersions(stored, written) > 0),
-      () => false,
-    );
-    if (!isNeedless) return;
-    this.#inFlight.delete(storeKey);
-    this.#tickets.finished(storeKey);
-    this.#recentWrites.forget(storeKey);
-    if (this.queue.peek(storeKey)?.reason !== 'repair') return;
-    this.queue.take(storeKey);
-    this.#tickets.finished(storeKey);
-  }
-
-  /**
-   * Writes a batch, and returns whether the store is healthy. If a healthy store rejects the batch, each value is
-   * retried separately, because any one of them may be the cause.
-   */
-  async #sendBatch(writes: readonly NamedWrite[]): Promise<boolean> {
-    try {
-      await this.#options.store.setMany(writes.map(([storeKey, { change }]) => this.#entryOf(storeKey, change)));
-      return true;
-    } catch (error) {
-      await this.#awaitOutcome(error);
-      const isRejected = error instanceof WriteError && error.isRejected;
-      for (const [storeKey, { change }] of writes)
-        if (!this.queue.has(storeKey)) this.queue.add(storeKey, change, { rejections: isRejected ? 1 : 0 });
-      return false;
-    }
-  }
-
-  /** Sends one write, and returns whether it succeeded. */
-  async #sendOne(storeKey: string, { change, rejections, reason }: PendingWrite): Promise<boolean> {
-    try {
-      if (isCounter(change.tags))
-        await this.#options.runExclusively(change, () => this.#writeCounter(storeKey, change));
-      else if (reason !== 'change' && change.kind === ChangeKind.delete) await this.#deleteOlder(storeKey, change);
-      else await this.#write(storeKey, change);
-      return true;
-    } catch (error) {
-      const isWritten = await this.#awaitOutcome(error);
-      // Retry the write, unless a newer write is queued.
-      if (!isWritten && !this.queue.has(storeKey)) {
-        if (error instanceof WriteError && error.isRejected) this.#onRejected(storeKey, change, rejections + 1, error);
-        else this.queue.add(storeKey, change, { rejections });
+    for (const [storeKey] of this.queue.all()) {
+      if (this.#activeCalls >= callLimit || this.#runningBytes >= maxRunningBytes) break;
+      if (this.#running.has(storeKey)) continue;
+      const write = this.#take(storeKey);
+      if (breaker.isOpen || !this.#merger.isBatchable(write)) {
+        void this.#send([write]);
+        continue;
       }
-      return isWritten;
+      batchBytes += write.change.value.length;
+      if (batch.push(write) < maxBatchWrites && batchBytes <= maxBatchBytes) continue;
+      void this.#send(batch);
+      batch = [];
+      batchBytes = 0;
     }
+    if (batch.length > 0) void this.#send(batch);
   }
 
-  /** Repeats a peer's deletion, but spares a newer value. With `mode: 'invalidate'`, a peer's `set` arrives as a deletion. */
-  async #deleteOlder(storeKey: string, deletion: Change): Promise<void> {
-    const stored = await this.#options.read(deletion);
-    if (stored !== undefined && compareVersions(stored, deletion) < 0) await this.#write(storeKey, deletion);
+  #take(storeKey: string): PendingWrite {
+    const write = this.queue.take(storeKey);
+    this.#running.set(storeKey, write);
+    this.#runningBytes += write.change.value.length + overheadBytes;
+    return write;
   }
 
-  /**
-   * Merges a counter with its parts in the store, then writes it. This node may be missing those parts because of an
-   * eviction or a restart, so they are also added to the cache.
-   */
-  async #writeCounter(storeKey: string, change: Change): Promise<void> {
-    const { host, read } = this.#options;
-    const storedCounter = await read(change);
-    const mergedCounter = storedCounter === undefined ? change : host.replica.joinCounters(change, storedCounter);
-    if (mergedCounter !== change && !host.isClosed) {
-      host.advance();
-      host.replica.recover(mergedCounter);
-      host.changed();
+  async #send(writes: readonly PendingWrite[]): Promise<void> {
+    const { host, store } = this.#options;
+    this.#activeCalls++;
+    const error = await this.#attempt(writes);
+    const isRejected = error !== undefined && (await this.#isRejection(error));
+    const write = writes[0]!;
+    const isLastTry = isRejected && write.rejections + 1 >= maxRejections;
+    const isDone = error === undefined || (isLastTry && (await this.#deleteInstead(write, error)));
+    this.#activeCalls--;
+    if (!isDone) {
+      if (isLastTry || store.breaker.consecutiveFailures >= maxFlushFailures) this.#tickets.fail(write.storeKey);
+      // Only these keys wait if the store works. Otherwise, all do.
+      this.#schedulePump(isRejected ? 0 : Math.max(retryDelayMs, store.breaker.waitMs));
+      // A first rejection may be due to another write of the batch.
+      const isFirstRejection = isRejected && write.rejections === 0;
+      if (!isFirstRejection) await pause(host.options.clock, isLastTry ? slowRetryDelayMs : retryDelayMs);
     }
-    await this.#write(storeKey, mergedCounter);
-  }
-
-  /**
-   * Waits until a failed call has ended, because the store could still execute it after a later one. Returns whether it
-   * was successful.
-   */
-  async #awaitOutcome(error: unknown): Promise<boolean> {
-    if (!(error instanceof WriteError)) return false;
-    // The failure may have opened the breaker, which ends `waitForWrites`.
-    if (this.#options.store.breaker.isOpen) this.#tickets.fail();
-    return (await Promise.race([error.ended, pause(this.#options.host.options.clock, outcomeTimeoutMs)])) ?? false;
-  }
-
-  /**
-   * Handles a value that a healthy store has rejected. After `maxRejections` attempts, the key is deleted from the
-   * store instead.
-   */
-  #onRejected(storeKey: string, change: Change, rejections: number, cause: WriteError): void {
-    if (rejections < maxRejections) this.queue.add(storeKey, change, { rejections, isExclusive: cause.isUncertain });
-    else if (change.kind !== ChangeKind.set) {
-      this.queue.add(storeKey, change, { rejections });
-      this.#tickets.fail(storeKey);
-    } else {
-      this.queue.add(storeKey, deletionOf(change));
-      this.#options.onRejected(change, cause);
+    for (const ended of writes) {
+      this.#running.delete(ended.storeKey);
+      this.#runningBytes -= ended.change.value.length + overheadBytes;
+      if (isDone) this.#tickets.finished(ended.storeKey);
+      else this.queue.retry({ ...ended, rejections: ended.rejections + Number(isRejected) });
     }
+    this.#schedulePump();
   }
 
-  #write(storeKey: string, change: Change): Promise<void> {
+  /** Whether the store works despite this error, which therefore concerns only the keys of its call. */
+  async #isRejection(error: Error): Promise<boolean> {
     const { store } = this.#options;
-    const remainingMs = this.#remainingMsOf(change);
-    if (change.kind !== ChangeKind.set || (remainingMs !== undefined && remainingMs <= 0))
-      return store.delete(storeKey);
-    return store.set(this.#entryOf(storeKey, change));
+    return error instanceof WriteError ? error.isRejected : !store.breaker.isOpen && store.checkHealth();
   }
 
-  #entryOf(storeKey: string, queuedChange: Change): StoreEntry {
-    const { replica } = this.#options.host;
-    // Correct the expiry for any time during which the machine was suspended (`suspensions.ts`).
-    const change = replica.toStored(replica.shortened(queuedChange));
-    const remainingMs = this.#remainingMsOf(change);
-    // An expired value is stored for a moment, so that it replaces an older one.
-    return {
-      name: storeKey,
-      text: writeRecord(change),
-      ttlMs: remainingMs === undefined ? undefined : Math.max(1, Math.ceil(remainingMs)),
-    };
+  /** Merges writes into the store. Returns the error if that fails. */
+  async #attempt(writes: readonly PendingWrite[]): Promise<Error | undefined> {
+    const { host, store } = this.#options;
+    try {
+      await this.#merger.merge(writes);
+      return undefined;
+    } catch (error) {
+      if (store.isConditional || !(error instanceof WriteError)) return toError(error);
+      // A plain write that has timed out could still replace the key's next write, so that one must wait.
+      const { clock, storeTimeoutMs } = host.options;
+      const cancel = clock.every(maxFlushFailures * storeTimeoutMs, () => this.#tickets.fail(writes[0]!.storeKey));
+      const isWritten = await Promise.race([error.ended, pause(clock, outcomeTimeoutMs)]);
+      cancel();
+      return isWritten === true && writes.length === 1 ? undefined : error;
+    }
   }
 
-  /** How long the store must keep a value, or undefined if it never expires. */
-  #remainingMsOf({ expiresAtMs, graceMs }: Change): number | undefined {
-    return expiresAtMs === 0 ? undefined : expiresAtMs + graceMs - this.#options.host.replica.replicator.nowMs;
+  /** Deletes the key of a write that the store keeps rejecting, preferably with a record. Returns whether that worked. */
+  async #deleteInstead(write: PendingWrite, cause: Error): Promise<boolean> {
+    const { store, onRejected } = this.#options;
+    // A counter also fails if the marks cannot be read, which is no reason to give up its stored parts.
+    if (holdsCounter(write.change) && !(cause instanceof WriteError)) return false;
+    const isValue = write.change.kind === ChangeKind.set;
+    const hasRecord = isValue && (await this.#attempt([{ ...write, change: deletionOf(write.change) }])) === undefined;
+    if (!hasRecord && (await Promise.allSettled([store.delete(write.storeKey)]))[0].status === 'rejected') return false;
+    if (isValue) onRejected(write.change, cause);
+    return true;
   }
 }

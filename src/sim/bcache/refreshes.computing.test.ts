@@ -17,7 +17,7 @@ for (const [bug, right, wrong] of [
     'this.#recentWrites.mayHaveOverwritten(storeKey, record, mode)',
     'false',
   ],
-  ['a write of the invalidations overwrites a newer one', 'mayPrecede(change, this.#marksWrittenAtMs)', 'false'],
+  ['a write of the invalidations overwrites a newer one', 'mayPrecede(mark, this.#writtenAtMs)', 'false'],
 ] as const)
   test(`the simulation finds a planted bug: ${bug}`, { skip: onlyInFullRun }, async () => {
     const variant = await bcacheWith([right, wrong]);

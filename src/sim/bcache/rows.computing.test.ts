@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createCache } from '#bcache';
-import { seedCount } from '#testing';
+import { onlyInFullRun, seedCount } from '#testing';
 import { Invalidations } from '../test/bcache-invalidations.ts';
 import { Rows } from '../test/bcache-rows.ts';
+import { bcacheWith } from './bundle.ts';
 import { hasReleased, releasedBcache } from './released.ts';
 
 test('no read returns an old row after a confirmed invalidation, despite delays and skewed clocks', async () => {
@@ -26,3 +27,19 @@ test('nodes of 0.13.0 share the rows and the store during a rolling deployment',
     assert.deepEqual(await new Invalidations(seed, createCache, released).run(), [], `seed ${seed}`);
   }
 });
+
+for (const [bug, story, right, wrong] of [
+  ['a finished fill is not withdrawn', 'fills', 'store.latestFillStamp < record.stamp', 'true'],
+  ['a flush does not wait for withdrawals', 'fills', 'round.updates = reportedUpdates(replicator)', '{}'],
+  ['the store keeps the last write', 'store', 'compareVersions(change, stored)', '1'],
+  ['a deletion leaves no record', 'store', 'record, this.#options.host.options.deletionDelayMs', 'record'],
+  ['a tombstone hides its own version', 'store', 'candidate.isFromTier !== true', 'true'],
+] as const)
+  test(`the simulation of rows finds a planted bug: ${bug}`, { skip: onlyInFullRun }, async () => {
+    const { createCache: create } = await bcacheWith([right, wrong]);
+    for (let seed = 0; seed < 200; seed++) {
+      const simulation = story === 'fills' ? new Invalidations(seed, create) : new Rows(seed, { create });
+      if ((await simulation.run()).length > 0) return;
+    }
+    assert.fail('no seed has found it');
+  });

@@ -18,8 +18,11 @@ type Fault = (typeof faultNames)[number] | 'upgrade';
 type Method = 'set' | 'short set' | 'delete' | 'refresh' | 'update' | 'tag' | 'prefix';
 
 export interface Finding {
-  /** `older` and `missing` concern a row. `other` is a wrong count, a call that hangs, or an exceeded limit. */
-  readonly kind: 'older' | 'missing' | 'other';
+  /**
+   * A value is `missing` on a running node, or `lost` if the store does not have it. `other` is a wrong count, a call that
+   * hangs, or an exceeded limit.
+   */
+  readonly kind: 'older' | 'missing' | 'lost' | 'other';
   readonly text: string;
 }
 
@@ -259,7 +262,8 @@ export class Rows {
       const found = (await rows.async.get(key))?.version;
       const text = `${machine.id} has version ${found} of ${key}, not ${version} (${method} on ${writer?.machine.id})`;
       if (found !== undefined && found < version) this.#report('older', text);
-      if (found === undefined && method === 'set' && exemption === undefined && isKept) this.#report('missing', text);
+      if (found === undefined && method === 'set' && exemption === undefined && isKept)
+        this.#report(this.#nodes.includes(node) ? 'missing' : 'lost', text);
     }
     const count = Number((await cache.async.get('count')) ?? 0);
     if (count > this.#increments || (this.#isCountExact && count < this.#increments))

@@ -62,6 +62,17 @@ test('the cluster store supports all operations of bcache', async () => {
     await until('it has expired', async () => (await store.get('a')) === undefined);
     await store.set('a', 'é');
     assert.deepEqual(await store.getMany(['a', 'b']), ['é', undefined]);
+    assert.deepEqual([await store.swap('a', undefined, '2'), await store.swap('b', 'é', '2')], ['é', undefined]);
+    // Of concurrent swaps, one wins, and the others get its value.
+    for (const [key, expected] of [
+      ['a', 'é'],
+      ['b', undefined],
+    ] as const) {
+      const results = await Promise.all(['0', '1', '2'].map((value) => store.swap(key, expected, value, 60_000)));
+      const winner = String(results.indexOf(true));
+      assert.deepEqual(results.toSorted(), [winner, winner, true]);
+      assert.ok((await client.getEntry(key))!.ttlMs! <= 60_000);
+    }
     // Several values together exceed the size limit of a response.
     const large = 'x'.repeat(15_000_000);
     for (const key of ['x', 'y', 'z']) await store.set(key, large);

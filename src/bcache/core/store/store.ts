@@ -283,7 +283,8 @@ export class LocalStore {
 
   /** Stores a value. The caller has checked that its version wins, and has called `admit` unless it is a counter. */
   put(space: Space, key: string, put: Put, change?: Change): void {
-    this.deletions.forget(space, key);
+    // In `invalidate` mode, a new node gets no values, so it still needs the tombstone.
+    if (space.mode === 'replicate') this.deletions.forget(space, key);
     this.entries.put(space, key, put);
     this.options.onSet?.(space.name, key, change);
   }
@@ -333,8 +334,12 @@ export class LocalStore {
     // to which other nodes may have added since.
     const isCompleteRecord = kind !== ChangeKind.set || (value.length > 0 && !isCounter(tags));
     if (slot >= 0) return isCompleteRecord && this.entries.stampAt(slot) <= stamp ? change : this.recordAt(slot);
-    if (!this.deletions.knowsSince(stamp, space, key, tags)) return undefined;
-    return deletionRecord(ChangeKind.delete, space, key, change);
+    if (kind !== ChangeKind.set) return change;
+    const tombstone = space.tombstones.get(key);
+    const isDeleted =
+      (tombstone !== undefined && compareVersions(tombstone, change) > 0) ||
+      this.deletions.ofGroups(space, key, { version: change, tags }) === 'later';
+    return isDeleted ? deletionRecord(ChangeKind.delete, space, key, change) : undefined;
   }
 
   /** The limit for a key and its value together, in bytes. */

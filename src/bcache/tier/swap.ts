@@ -1,0 +1,129 @@
+// The conditional write of a store. bcache supplies it for `@keyv/redis`, and for a Keyv instance around a store that
+// has one.
+
+/** A conditional write: stores `text` only if the key holds `expected`, where undefined means no value. */
+export interface Swap {
+  /** The key in the store. */
+  readonly name: string;
+  readonly expected: string | undefined;
+  readonly text: string;
+  /** The time to live, or undefined for no expiry. */
+  readonly ttlMs: number | undefined;
+}
+
+/** True if the text was stored, or otherwise what the key holds instead. */
+export type SwapResult = true | string | undefined;
+
+export interface Swapper {
+  /** Whether many swaps are cheaper together than separately. */
+  readonly prefersBatches: boolean;
+  /** Each swap is atomic, but the batch is not. Rejects if any of them fails. */
+  swap(swaps: readonly Swap[]): Promise<SwapResult[]>;
+}
+
+/** The server does not have scripts, or does not allow this user to run them. */
+export class ScriptsDenied extends Error {}
+
+interface SwappingStore {
+  swap(key: string, expected: string | undefined, value: string, ttl?: number): unknown;
+}
+
+/** The public members of `@keyv/redis` 4 to 6 that a conditional write needs. */
+interface KeyvRedis {
+  readonly namespace?: string;
+  getClient(): Promise<{ eval(script: string, options: { keys: string[]; arguments: string[] }): Promise<unknown[]> }>;
+  createKeyPrefix(key: string, namespace?: string): string;
+  isCluster(): boolean;
+}
+
+/** What a Keyv instance passes to its serializer. */
+interface Envelope {
+  readonly value: unknown;
+  readonly expires: number | undefined;
+}
+
+/** The members of Keyv 5 and 6 that translate keys and values for its store. */
+interface Keyv {
+  readonly store: { get(key: string): unknown };
+  readonly ttl?: number;
+  readonly hooks?: { readonly size?: number; readonly handlers?: { readonly size: number } };
+  readonly sanitize?: { readonly enabled: boolean; cleanKey(key: string): string };
+  _getKeyPrefix?(key: string): string;
+  encode?(envelope: Envelope): Promise<string>;
+  decode?(stored: string): Promise<Envelope | undefined>;
+  serializeData?(envelope: Envelope): Promise<string>;
+  deserializeData?(stored: string): Promise<Envelope | undefined>;
+}
+
+/** Each key has three arguments: the expected text, the new text and its TTL. An empty argument means none. */
+const script = `local results = {}
+for i, key in ipairs(KEYS) do
+  local stored, ttl = redis.call('GET', key) or '', ARGV[3 * i]
+  if stored ~= ARGV[3 * i - 2] then results[i] = stored
+  else
+    if ttl == '' then redis.call('SET', key, ARGV[3 * i - 1]) else redis.call('SET', key, ARGV[3 * i - 1], 'PX', ttl) end
+    results[i] = 1
+  end
+end
+return results`;
+
+/** Returns the conditional write of a store, or undefined if it has none. */
+export function swapperOf(store: object, wallMs: () => number): Swapper | undefined {
+  const has = (...methods: string[]): boolean =>
+    methods.every((name) => typeof Reflect.get(store, name) === 'function');
+  if (has('swap')) return ownSwapper(store as SwappingStore);
+  if (has('getClient', 'createKeyPrefix', 'isCluster')) return redisSwapper(store as KeyvRedis);
+  const isKeyv = 'store' in store && (has('encode', 'decode') || has('serializeData', '_getKeyPrefix'));
+  return isKeyv ? keyvSwapper(store as Keyv, wallMs) : undefined;
+}
+
+function ownSwapper(store: SwappingStore): Swapper {
+  const swapOne = async ({ name, expected, text, ttlMs }: Swap): Promise<SwapResult> => {
+    const result = (await store.swap(name, expected, text, ttlMs)) ?? undefined;
+    if (result === true || result === undefined || typeof result === 'string') return result;
+    throw new Error("the store's swap must return true, or the key's current value");
+  };
+  return { prefersBatches: false, swap: (swaps) => Promise.all(swaps.map(swapOne)) };
+}
+
+function redisSwapper(redis: KeyvRedis): Swapper {
+  const run = async (swaps: readonly Swap[]): Promise<SwapResult[]> => {
+    const keys = swaps.map(({ name }) => redis.createKeyPrefix(name, redis.namespace));
+    const args = swaps.flatMap(({ expected = '', text, ttlMs = '' }) => [expected, text, String(ttlMs)]);
+    const client = await redis.getClient();
+    const replies = await client.eval(script, { keys, arguments: args }).catch((error: Error) => {
+      throw /unknown command|\beval\b|scripting/i.test(error.message) ? new ScriptsDenied(error.message) : error;
+    });
+    return replies.map((reply) => reply === 1 || String(reply) || undefined);
+  };
+  // In a cluster, the keys of a script must be in one slot.
+  const runSeparately = async (swaps: readonly Swap[]): Promise<SwapResult[]> =>
+    (await Promise.all(swaps.map((swap) => run([swap])))).flat();
+  return { prefersBatches: true, swap: (swaps) => (redis.isCluster() ? runSeparately(swaps) : run(swaps)) };
+}
+
+/** A Keyv instance wraps each value, and may compress or encrypt it, so its store compares the wrapped values. */
+function keyvSwapper(keyv: Keyv, wallMs: () => number): Swapper | undefined {
+  const inner = swapperOf(keyv.store, wallMs);
+  // Hooks can change keys and values, and would not see these writes.
+  if (inner === undefined || (keyv.hooks?.size ?? keyv.hooks?.handlers?.size ?? 0) > 0) return undefined;
+  const encode = (keyv.encode ?? keyv.serializeData)!.bind(keyv);
+  const decode = (keyv.decode ?? keyv.deserializeData)!.bind(keyv);
+  /** Data of other programs is returned as it is, so that the next swap can expect it. */
+  const unwrap = async (stored: string | undefined): Promise<string | undefined> => {
+    const envelope = stored === undefined ? undefined : await decode(stored).catch(() => undefined);
+    return typeof envelope?.value === 'string' ? envelope.value : stored;
+  };
+  const wrap = async ({ name: key, expected, text, ttlMs = keyv.ttl || undefined }: Swap): Promise<Swap> => {
+    const name = keyv.sanitize?.enabled === true ? keyv.sanitize.cleanKey(key) : (keyv._getKeyPrefix?.(key) ?? key);
+    const stored = expected === undefined ? undefined : (((await keyv.store.get(name)) ?? undefined) as string);
+    const wrapped = await encode({ value: text, expires: ttlMs && wallMs() + ttlMs });
+    // If the key holds something else, expecting no value makes the swap fail and return it.
+    return { name, expected: (await unwrap(stored)) === expected ? stored : undefined, text: wrapped, ttlMs };
+  };
+  const swap = async (swaps: readonly Swap[]): Promise<SwapResult[]> => {
+    const results = await inner.swap(await Promise.all(swaps.map(wrap)));
+    return Promise.all(results.map((result) => result === true || unwrap(result)));
+  };
+  return { prefersBatches: inner.prefersBatches, swap };
+}
