@@ -111,8 +111,8 @@ export class Cache<V = unknown> extends Namespace<V> {
    * them. Returns false if a peer has not confirmed them within `timeout`, or if this node has lost contact with all
    * its peers. The changes are still delivered later in that case.
    *
-   * Rejects with a `CacheError`. The code is `store-unavailable` if the store is down, in which case the writes stay
-   * queued. It is `writes-lost` if values were evicted before they could be saved.
+   * Rejects with a `CacheError`. The code is `store-unavailable` if the store is down or keeps failing for a key, in
+   * which case the writes stay queued. It is `writes-lost` if values were evicted before they could be saved.
    */
   flush(): Promise<void>;
   flush(options: FlushOptions): Promise<boolean>;

@@ -1,6 +1,6 @@
 import { deletionRecord } from '../core/deletions/deletions.ts';
 import type { Space } from '../core/memory/space.ts';
-import { type Change, ChangeKind } from '../core/record/change.ts';
+import { type Change, ChangeKind, withdrawalTags } from '../core/record/change.ts';
 import { stampOf } from '../core/record/cluster-time.ts';
 import type { Stored } from '../core/record/entry.ts';
 import type { Version } from '../core/record/version.ts';
@@ -358,8 +358,8 @@ export class Sources {
     });
     if (!isStored) replica.issue(deletion);
     else if (network.isShared) {
-      // Nodes that join later need the tombstone too.
-      replica.store.deletions.delete(space, deletion);
+      // Nodes that join later need the tombstone too. Like a withdrawal, it does not outdate this node's running fills.
+      replica.store.deletions.delete(space, { ...deletion, tags: withdrawalTags });
       replicator.publish(deletion);
     }
     this.#host.changed();

@@ -32,7 +32,7 @@ export class Merger {
   /** Whether a write can share a call with others. A rejected write goes alone, because it may have been the cause. */
   isBatchable(write: PendingWrite): boolean {
     const { store } = this.#options;
-    if (!store.prefersBatches || write.rejections > 0) return false;
+    if (store.batchSize === 1 || write.rejections > 0) return false;
     return store.isConditional || (write.change.kind === ChangeKind.set && !this.#needsRead(write));
   }
 

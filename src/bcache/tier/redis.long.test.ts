@@ -170,6 +170,13 @@ test('Redis merges writes by version, and still deletes if it is full or denies 
   );
   assert.deepEqual([ttlsMs[0], ttlsMs[1]! > 100_000, ttlsMs[2]! > 0 && ttlsMs[2]! <= 100_000], [-1, true, true]);
 
+  // Together, these values exceed the reply of one script.
+  const largeKeys = keys.slice(0, 8);
+  await cache.setMany(largeKeys.map((key) => [key, 'x'.repeat(400_000)])).flush();
+  cache.deleteMany(largeKeys);
+  await cache.flush();
+  for (const key of largeKeys) assert.ok(Number(await redis.ask('STRLEN', `bcache::${key}`)) < 200, key);
+
   await redis.ask('CONFIG', 'SET', 'maxmemory', '1');
   cache.delete('a');
   await cache.flush();

@@ -3,7 +3,7 @@ import { toError } from '../events/foreign.ts';
 import { atEndOfTurn } from '../time/turn.ts';
 import { singleFlight } from '../time/wait.ts';
 import { Breaker, type BreakerOptions } from './breaker.ts';
-import { ScriptsDenied, type Swap, type Swapper, type SwapResult, swapperOf } from './swap.ts';
+import { fullBatchSize, ScriptsDenied, type Swap, type Swapper, type SwapResult, swapperOf } from './swap.ts';
 import { TimeLimit } from './time-limit.ts';
 
 /** A Keyv instance, or a storage adapter for Keyv 5 or 6 (`@keyv/redis`, `@keyv/postgres`, `@keyv/memcache`, …). */
@@ -145,9 +145,9 @@ export class GuardedStore {
     return this.#swapper !== undefined;
   }
 
-  /** Whether many writes are cheaper in one call. */
-  get prefersBatches(): boolean {
-    return this.#swapper?.prefersBatches ?? typeof this.#store.setMany === 'function';
+  /** The number of writes that one call should have at most. */
+  get batchSize(): number {
+    return this.#swapper?.batchSize ?? (typeof this.#store.setMany === 'function' ? fullBatchSize : 1);
   }
 
   /**
@@ -164,7 +164,8 @@ export class GuardedStore {
       if (open.length === 0) return true;
       const results = await this.#write(() => this.#swap(swaps, open), undefined, swaps.length);
       if (results === undefined) return false;
-      open = open.flatMap((update, at) => (results[at] === true ? [] : { ...update, expected: results[at] }));
+      const conflicts = results.flatMap((found, at) => (found === true ? [] : { ...open[at]!, expected: found }));
+      open = [...conflicts, ...open.slice(results.length)];
     }
   }
 

@@ -15,9 +15,9 @@ export interface Swap {
 export type SwapResult = true | string | undefined;
 
 export interface Swapper {
-  /** Whether many swaps are cheaper together than separately. */
-  readonly prefersBatches: boolean;
-  /** Each swap is atomic, but the batch is not. Rejects if any of them fails. */
+  /** The number of swaps that one call should have at most. */
+  readonly batchSize: number;
+  /** Rejects if any swap fails. It may run only the first swaps, and then returns fewer results. */
   swap(swaps: readonly Swap[]): Promise<SwapResult[]>;
 }
 
@@ -55,11 +55,22 @@ interface Keyv {
   deserializeData?(stored: string): Promise<Envelope | undefined>;
 }
 
-/** Each key has three arguments: the expected text, the new text and its TTL. An empty argument means none. */
-const script = `local results = {}
+export const fullBatchSize = 500;
+/** In a cluster, the swaps of a batch are separate requests, each of which can return a large value. */
+const clusterBatchSize = 16;
+/** A store's own swap takes several round trips, so more of them run concurrently than plain writes would. */
+const ownBatchSize = 4;
+
+/**
+ * Each key has three arguments: the expected text, the new text and its TTL. An empty argument means none. The script
+ * stops once its reply exceeds 1 MiB, because small writes can find large values.
+ */
+const script = `local results, size = {}, 0
 for i, key in ipairs(KEYS) do
   local stored, ttl = redis.call('GET', key) or '', ARGV[3 * i]
-  if stored ~= ARGV[3 * i - 2] then results[i] = stored
+  if stored ~= ARGV[3 * i - 2] then
+    results[i], size = stored, size + #stored
+    if size > 1048576 then break end
   else
     if ttl == '' then redis.call('SET', key, ARGV[3 * i - 1]) else redis.call('SET', key, ARGV[3 * i - 1], 'PX', ttl) end
     results[i] = 1
@@ -73,7 +84,9 @@ export function swapperOf(store: object, wallMs: () => number): Swapper | undefi
     methods.every((name) => typeof Reflect.get(store, name) === 'function');
   if (has('swap')) return ownSwapper(store as SwappingStore);
   if (has('getClient', 'createKeyPrefix', 'isCluster')) return redisSwapper(store as KeyvRedis);
-  const isKeyv = 'store' in store && (has('encode', 'decode') || has('serializeData', '_getKeyPrefix'));
+  const isKeyv =
+    typeof Reflect.get(store, 'store') === 'object' &&
+    (has('encode', 'decode') || has('serializeData', '_getKeyPrefix'));
   return isKeyv ? keyvSwapper(store as Keyv, wallMs) : undefined;
 }
 
@@ -83,7 +96,7 @@ function ownSwapper(store: SwappingStore): Swapper {
     if (result === true || result === undefined || typeof result === 'string') return result;
     throw new Error("the store's swap must return true, or the key's current value");
   };
-  return { prefersBatches: false, swap: (swaps) => Promise.all(swaps.map(swapOne)) };
+  return { batchSize: ownBatchSize, swap: (swaps) => Promise.all(swaps.map(swapOne)) };
 }
 
 function redisSwapper(redis: KeyvRedis): Swapper {
@@ -99,7 +112,9 @@ function redisSwapper(redis: KeyvRedis): Swapper {
   // In a cluster, the keys of a script must be in one slot.
   const runSeparately = async (swaps: readonly Swap[]): Promise<SwapResult[]> =>
     (await Promise.all(swaps.map((swap) => run([swap])))).flat();
-  return { prefersBatches: true, swap: (swaps) => (redis.isCluster() ? runSeparately(swaps) : run(swaps)) };
+  return redis.isCluster()
+    ? { batchSize: clusterBatchSize, swap: runSeparately }
+    : { batchSize: fullBatchSize, swap: run };
 }
 
 /** A Keyv instance wraps each value, and may compress or encrypt it, so its store compares the wrapped values. */
@@ -125,5 +140,5 @@ function keyvSwapper(keyv: Keyv, wallMs: () => number): Swapper | undefined {
     const results = await inner.swap(await Promise.all(swaps.map(wrap)));
     return Promise.all(results.map((result) => result === true || unwrap(result)));
   };
-  return { prefersBatches: inner.prefersBatches, swap };
+  return { batchSize: inner.batchSize, swap };
 }

@@ -16,8 +16,7 @@ export interface WriterOptions extends QueueOptions, Omit<MergerOptions, 'onPlai
 }
 
 const maxConcurrentCalls = 32;
-/** A batch ends once it has this many writes, or exceeds this size in bytes. */
-const maxBatchWrites = 500;
+/** A batch ends once it exceeds this size. */
 const maxBatchBytes = 1024 * 1024;
 /** The limit for the writes that have left the queue, including those that wait for a retry. */
 const maxRunningBytes = maxConcurrentCalls * maxBatchBytes;
@@ -122,7 +121,7 @@ export class StoreWriter {
 
   /** Starts queued writes, up to the limits. While the breaker is open, it sends only a single write as a trial. */
   #pump(): void {
-    const { breaker } = this.#options.store;
+    const { breaker, batchSize } = this.#options.store;
     if (this.#isClosed || breaker.waitMs > 0) {
       this.#schedulePump(breaker.waitMs);
       return;
@@ -139,7 +138,7 @@ export class StoreWriter {
         continue;
       }
       batchBytes += write.change.value.length;
-      if (batch.push(write) < maxBatchWrites && batchBytes <= maxBatchBytes) continue;
+      if (batch.push(write) < batchSize && batchBytes <= maxBatchBytes) continue;
       void this.#send(batch);
       batch = [];
       batchBytes = 0;

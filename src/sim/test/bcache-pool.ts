@@ -1,3 +1,5 @@
+import crypto from 'node:crypto';
+import { syncBuiltinESMExports } from 'node:module';
 import { SeededRandom } from '#base';
 import type { Cache, createCache, KeyvStore, Namespace, NamespaceOptions } from '#bcache';
 import { EventTime } from './bcache-event-time.ts';
@@ -67,17 +69,33 @@ export class Pool {
 
   async start({ create, store, rows, aheadMs, isAlone = false }: NodeOptions): Promise<PoolNode> {
     const machine = new Machine(`n${this.#startCount++}`);
-    const cache = await create({
+    const options = {
       clock: this.time.clock(aheadMs, () => !machine.isKilled),
       random: new SeededRandom(this.below(2 ** 31)),
       maxKeys: rootMaxKeys,
       logger,
       ...(!isAlone && { bus: this.hub.bus(machine.id) }),
       ...(store !== 'none' && { store: this.#connect(machine, store === 'conditional') }),
-    });
+    };
+    const cache = await this.#withSeededCrypto(() => create(options));
     const node = { machine, cache, rows: cache.namespace<{ version: number }>('rows', rows) };
     await cache.ready();
     return node;
+  }
+
+  /** A node draws its incarnation, which breaks ties between writes, from `node:crypto`. A seed must replay that too. */
+  #withSeededCrypto<T>(start: () => T): T {
+    const { randomInt } = crypto;
+    const install = (replacement: unknown): void => {
+      Object.assign(crypto, { randomInt: replacement });
+      syncBuiltinESMExports();
+    };
+    install(() => this.below(256));
+    try {
+      return start();
+    } finally {
+      install(randomInt);
+    }
   }
 
   #connect(machine: Machine, isConditional: boolean): KeyvStore {

@@ -38,6 +38,11 @@ interface Row {
   readonly version: number;
   readonly method?: Method;
   readonly writer?: PoolNode;
+  readonly changedAtMs?: number;
+  /** The nodes whose fillers have read this version. */
+  readonly fillers: Set<PoolNode>;
+  /** Whether a fill has replaced the value of a `set`, and may then have been withdrawn or lost. */
+  mayBeMissing?: boolean;
   /** Where the manual promises nothing, because a stopped node may not have passed the change on. */
   exemption?: 'store' | 'everywhere';
 }
@@ -50,6 +55,8 @@ const changes: readonly Method[] = [
 ];
 const maxFlushMs = 10_000;
 const maxFillMs = 35_000;
+/** A fill is withdrawn if it began up to 500 ms after a deletion that it did not know of. Its query reads a little later. */
+const withdrawalWindowMs = 550;
 /** 0.13.0 keeps its promises only for the calls on a key that are this far apart. */
 const releasedGapMs = 150;
 
@@ -66,7 +73,7 @@ export class Rows {
   /** Writes that are closer together than the nodes' cluster times are concurrent, so either could win. */
   readonly #timeErrorMs: number;
   readonly #activeMs: number;
-  readonly #rows = new Map<string, Row>(keys.map((key) => [key, { version: 0 }]));
+  readonly #rows = new Map<string, Row>(keys.map((key) => [key, { version: 0, fillers: new Set() }]));
   /** When the rows with a tag may change again. */
   readonly #busyUntilMs = new Map<string, number>();
   readonly #nodes: PoolNode[] = [];
@@ -169,7 +176,13 @@ export class Rows {
     const tags = [tagOf(key)];
     for (const other of method === 'tag' || method === 'prefix' ? keys : [key])
       if (tagOf(other) === tags[0])
-        this.#rows.set(other, { version: this.#rows.get(other)!.version + 1, method, writer: node });
+        this.#rows.set(other, {
+          version: this.#rows.get(other)!.version + 1,
+          method,
+          writer: node,
+          changedAtMs: this.#pool.time.nowMs,
+          fillers: new Set(),
+        });
     const { version } = this.#rows.get(key)!;
     if (method === 'set') rows.set(key, { version }, { tags });
     else if (method === 'short set') rows.set(key, { version }, { tags, ttl: '200ms' });
@@ -190,7 +203,10 @@ export class Rows {
     const pool = this.#pool;
     const query = async (): Promise<{ version: number }> => {
       await pool.time.sleep(this.#timeErrorMs + pool.below(10));
-      const { version } = this.#rows.get(key)!;
+      const row = this.#rows.get(key)!;
+      const { version, writer, changedAtMs = 0 } = row;
+      row.fillers.add(node);
+      row.mayBeMissing ||= node !== writer && pool.time.nowMs - changedAtMs < withdrawalWindowMs;
       await pool.time.sleep(pool.pick([0, 2, 10, 80]));
       if (pool.below(15) === 0) throw new Error('the database is down');
       return { version };
@@ -248,6 +264,7 @@ export class Rows {
     } else await this.#within(maxFlushMs, node, node.cache.close());
     if (node.cache.stats().storePending === 0 && !this.#has('partition')) return;
     this.#isCountExact = false;
+    for (const row of this.#rows.values()) row.mayBeMissing ||= row.fillers.has(node);
     // Any node may have coordinated an update.
     for (const row of this.#rows.values())
       if (row.writer === node || row.method === 'update')
@@ -257,12 +274,12 @@ export class Rows {
   async #check(node: PoolNode): Promise<void> {
     const { machine, cache, rows } = node;
     const isKept = this.#store !== 'none' || this.#namespace.mode === 'replicate';
-    for (const [key, { version, method, writer, exemption }] of this.#rows) {
+    for (const [key, { version, method, writer, exemption, mayBeMissing }] of this.#rows) {
       if (exemption === 'everywhere' || (exemption === 'store' && !this.#nodes.includes(node))) continue;
       const found = (await rows.async.get(key))?.version;
       const text = `${machine.id} has version ${found} of ${key}, not ${version} (${method} on ${writer?.machine.id})`;
       if (found !== undefined && found < version) this.#report('older', text);
-      if (found === undefined && method === 'set' && exemption === undefined && isKept)
+      if (found === undefined && method === 'set' && exemption === undefined && !mayBeMissing && isKept)
         this.#report(this.#nodes.includes(node) ? 'missing' : 'lost', text);
     }
     const count = Number((await cache.async.get('count')) ?? 0);
