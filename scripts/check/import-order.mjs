@@ -9,7 +9,7 @@ import { posix, sep } from 'node:path';
 const orders = {
   base: '. host bytes time settings command-line clients values files',
   bcache: `core/record core/memory core/deletions core/store core/replication errors.ts arguments time value eviction replica
-    events/foreign.ts bus events net locks fill/options.ts tier/breaker.ts tier/time-limit.ts tier/store.ts options.ts
+    events/foreign.ts bus events net locks fill/options.ts tier/breaker.ts tier/time-limit.ts tier/swap.ts tier/store.ts options.ts
     node/network.ts node/host.ts fill/retries.ts fill/lease.ts fill/lease-coordinator.ts fill/fill-leases.ts tier fill update saved node api rate-limit . adapters`,
   client: `errors options connection calls near order . output redis command-line import/report import/time import/target import/comparison
     import/source import/copy import/files import/follow import/export import cli`,
