@@ -8,7 +8,7 @@
 // gossip. Each server reads commands, one per line: `set KEY VALUE [TTL]`, `get KEY`, `fill KEY`, `delete KEY`,
 // `members`, `quit`.
 import { createInterface } from 'node:readline';
-import { createCache } from 'bcache';
+import { createCache } from 'dcache/bcache';
 
 const [, , given = '1', host = '127.0.0.1', base = '12344'] = process.argv;
 const number = Number(given);
