@@ -36,11 +36,10 @@ export class GeneratedPassword {
   }
 
   /** Chooses the password of the process that hosts the node. Returns false if that process does not respond. */
-  async adoptFrom({ passwordPort, questions }: Owner, dataDir: string): Promise<boolean> {
-    if (!this.#config.generatesPassword || this.value !== undefined) return true;
+  async adoptFrom({ passwordPort, questions }: Owner): Promise<boolean> {
+    if (!this.#config.generatesPassword || this.value !== undefined || !passwordPort) return true;
     // Ask the host, because it may have failed to save its password.
-    if (passwordPort) this.value = await askAt(questions!, 'password').catch(() => undefined);
-    else await this.claim(dataDir);
+    this.value = await askAt(questions, 'password').catch(() => undefined);
     return this.value !== undefined;
   }
 

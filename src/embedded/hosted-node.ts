@@ -9,7 +9,6 @@ import type { Server } from '#server/embedding/worker';
 import type { ClientListener } from './client-listener.ts';
 import { type LocalPort, openLocalPort } from './local-port.ts';
 import type { EventFeed } from './node-events.ts';
-import type { PasswordGate } from './password-gate.ts';
 import { queryHandlerOf } from './queries.ts';
 import type { ResolvedOptions } from './resolved-options.ts';
 
@@ -29,14 +28,14 @@ export type HostedPorts = Pick<Owner, 'address' | 'questions' | 'passwordPort'>;
  * - `http`: enables HTTP on the client ports.
  * - `ui`: returns a loopback address that serves HTTP.
  * - `password`: returns the generated password, or an empty string.
- * - `events SINCE [password]`: streams events (see `EventFeed`). Without the last word, also waives that password.
+ * - `events SINCE`: streams events (see `EventFeed`).
  */
 export class HostedNode {
   readonly #server: Server;
   readonly #listener: ClientListener;
   readonly #events: EventFeed;
   /** Undefined unless the node has a generated password. */
-  readonly #gate: PasswordGate | undefined;
+  readonly #password: string | undefined;
   /** A random token that authenticates queries. */
   readonly #queryKey = randomUUID();
   readonly #ports: LocalPort[] = [];
@@ -45,25 +44,20 @@ export class HostedNode {
   /** The registry file that lets `dcache-client` find the node. */
   #registryPath: string | undefined;
 
-  constructor(server: Server, listener: ClientListener, events: EventFeed, gate: PasswordGate | undefined) {
-    this.#gate = gate;
-    if (gate) gate.onEnforced = () => server.reload();
+  constructor(server: Server, listener: ClientListener, events: EventFeed, password: string | undefined) {
+    this.#password = password;
     this.#server = server;
     this.#listener = listener;
     this.#events = events;
   }
 
   /** Passes a client connection to the node. */
-  readonly accept = (socket: Socket): void =>
-    this.#gate ? this.#gate.admit(socket, this.#serve) : this.#serve(socket);
-
-  readonly #serve = (socket: Socket): void => this.#server.acceptRedisClient(socket, this.#servesHttp);
+  readonly accept = (socket: Socket): void => this.#server.acceptRedisClient(socket, this.#servesHttp);
 
   /** Opens the client port and the query port, and registers the node so that `dcache-client` can find it. */
   async open({ secret, otherSecrets, dataDir, backup }: ResolvedOptions, clientPort: number): Promise<HostedPorts> {
-    const gate = this.#gate;
-    const { address } = await this.#openPort(gate ? (socket) => gate.admitProcess(socket, this.#serve) : this.accept);
-    const passwordPort = gate && (await this.#openPort(this.accept)).port;
+    const { address, port: relayPort } = await this.#openPort(this.accept);
+    const passwordPort = this.#password === undefined ? undefined : relayPort;
     const { port } = await this.#openPort((socket) => this.#readQuery(socket));
     const ports = { address, passwordPort, questions: { port, key: this.#queryKey } };
     const acceptedSecrets = secret === undefined ? [] : [secret, ...otherSecrets];
@@ -108,10 +102,8 @@ export class HostedNode {
     socket.once('data', (line) => {
       const [key, query, ...args] = String(line).trimEnd().split(' ');
       if (key !== this.#queryKey) socket.destroy();
-      else if (query === 'events') {
-        this.#events.subscribe(socket.setTimeout(0), Number(args[0]));
-        if (args[1] !== 'password') this.#gate?.waiveFor(socket);
-      } else
+      else if (query === 'events') this.#events.subscribe(socket.setTimeout(0), Number(args[0]));
+      else
         this.#handleQuery(query, args).then(
           (body) => socket.end(JSON.stringify(body)),
           () => socket.destroy(),
@@ -134,7 +126,7 @@ export class HostedNode {
         this.#listener.acceptTls({ tlsOnly: args[0] === 'true', tlsNames: args.slice(1) });
         return '';
       case 'password':
-        return this.#gate?.value ?? '';
+        return this.#password ?? '';
       case 'http':
         this.#servesHttp = true;
         return '';

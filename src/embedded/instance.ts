@@ -19,7 +19,6 @@ import { HostedNode, type HostedPorts } from './hosted-node.ts';
 import { EventFeed, followEvents } from './node-events.ts';
 import { backupIdOf, nodeOptionsOf } from './node-options.ts';
 import { connectToOwner, negotiateWith } from './owner-link.ts';
-import { PasswordGate, waiverWarning } from './password-gate.ts';
 import { ownerQueryHandler, type QueryHandler, queryHandlerOf } from './queries.ts';
 import type { FromWorker, NodeEvent, NodeQuery, ResolvedOptions } from './resolved-options.ts';
 import { SharedDirectory } from './shared-directory.ts';
@@ -153,7 +152,7 @@ export class Instance {
     this.#logger.warn(
       {},
       `waiting for the lock on ${path}, held by a process that is starting, stopping or suspended; ` +
-        `processes with the same ${settingName('data-dir')} share one node. Sharing across containers requires version 0.7.0 or later, ` +
+        `processes with the same ${settingName('data-dir')} share one node. Sharing across containers requires ` +
         'the same user, and a volume that supports Unix sockets',
     );
   }
@@ -182,8 +181,8 @@ export class Instance {
   async #relayToOwner(directory: SharedDirectory): Promise<boolean> {
     const { secret, port } = this.#config;
     const owner = await directory.readOwner();
-    if (!owner || !(await this.#password.adoptFrom(owner, directory.path))) return false;
-    const link = await connectToOwner(owner, { secret, generatedPassword: this.#password.value });
+    if (!owner || !(await this.#password.adoptFrom(owner))) return false;
+    const link = await connectToOwner(owner, secret ?? this.#password.value);
     if (!link) return false;
     if (!(await negotiateWith(owner, this.#config, directory.path, this.#logger))) {
       link.close();
@@ -191,17 +190,15 @@ export class Instance {
     }
     this.#cancelLockWarning();
     // `questions` is the owner file's name for the port on which the owner serves queries and events.
-    const queryPort = owner.questions!;
+    const queryPort = owner.questions;
     // The owner has opened any fixed port for us, unless it is in another container.
     const clientPort = isInOtherContainer(owner)
       ? await this.#clientListener.open(port, this.#config.host)
       : port || (await this.#clientListener.open(0));
     const serving = this.#serve(clientPort, link.relay, ownerQueryHandler(queryPort), link.closed);
     // The subscription outlasts the link, which a node closes when it enters or leaves standby.
-    const hasPassword = this.#password.value !== undefined;
-    if (hasPassword && !owner.passwordPort) this.#logger.warn({}, waiverWarning());
     if (queryPort.key !== this.#subscribedQueryKey)
-      followEvents(queryPort, this.#startedAtMs, hasPassword, this.#report);
+      followEvents(queryPort, this.#startedAtMs, this.#report);
     this.#subscribedQueryKey = queryPort.key;
     await serving;
     link.close();
@@ -219,10 +216,9 @@ export class Instance {
       this.#clientListener.open(this.#config.port, host),
     );
     const password = await this.#password.claim(directory?.path);
-    const gate = password === undefined ? undefined : new PasswordGate(password, this.#logger);
-    const server = this.#createServer(directory, gate);
+    const server = this.#createServer(directory, password);
     this.#server = server;
-    const hostedNode = new HostedNode(server, this.#clientListener, this.#events, gate);
+    const hostedNode = new HostedNode(server, this.#clientListener, this.#events, password);
     if (this.#isStopRequested) server.prepareStop();
     else if (this.#expectsKill) server.expectKill();
     let serverStopped: Promise<void> | undefined;
@@ -240,8 +236,6 @@ export class Instance {
       if (signal.aborted) return;
       const ports = await hostedNode.open(this.#config, port);
       if (directory) await this.#announce(directory, port, ports);
-      // The clients of the other processes reconnect to a fixed port before those processes find the new host.
-      if (directory && this.#config.port !== 0) gate?.expectWaiver();
       await this.#serve(port, hostedNode.accept, queryHandlerOf(server), this.#shutdownStarted);
       hostedNode.close();
       await directory?.removeOwnerFiles();
@@ -258,7 +252,7 @@ export class Instance {
   }
 
   /** Creates the node, and connects its callbacks to this process's events. `ServerContext` documents the options. */
-  #createServer(directory: SharedDirectory | undefined, password: PasswordGate | undefined): Server {
+  #createServer(directory: SharedDirectory | undefined, password: string | undefined): Server {
     const { listen, discovery, host, secret, otherSecrets } = this.#config;
     const fail = (error: Error): void => {
       this.#failure ??= error;
@@ -319,7 +313,6 @@ export class Instance {
       ...ports,
       pid: process.pid,
       listen: this.#config.listen,
-      port: this.#config.port,
       backupId: backupIdOf(this.#config),
       options: nodeOptionsOf(this.#config),
     });

@@ -33,17 +33,16 @@ export class EventFeed {
 
 /**
  * Subscribes to the hosting process's node events, starting from `sinceMs` and continuing until that node stops.
- * `hasPassword` tells the host whether this process's clients send the generated password. Connection errors and
- * exceptions thrown by `onEvent` are ignored.
+ * Connection errors and exceptions thrown by `onEvent` are ignored.
  */
 export function followEvents(
   { port, key }: QuestionPort,
   sinceMs: number,
-  hasPassword: boolean,
   onEvent: (event: NodeEvent) => void,
 ): void {
   const socket = connect(port, '127.0.0.1').on('error', () => {});
-  socket.write(`${key} events ${sinceMs}${hasPassword ? ' password' : ''}\n`);
+  // Without the last word, a host of version 0.13.0 would stop enforcing its password.
+  socket.write(`${key} events ${sinceMs} password\n`);
   createInterface({ input: socket })
     .on('error', () => {})
     .on('line', (line) => {

@@ -79,15 +79,6 @@ test('host opens the port at another address, for clients with the secret', {
   await assert.rejects(ping('127.0.0.2', ''), /NOAUTH/);
 });
 
-test('a process refuses to share a directory with a version before 0.6.0, and names the way to upgrade', async (t) => {
-  const dataDir = join(folders, 'old');
-  const first = await start(t, { dataDir });
-  const { pid, address } = JSON.parse(readFileSync(join(dataDir, 'dcache.private/owner'), 'utf8'));
-  writeFileSync(join(dataDir, 'owner.json'), JSON.stringify({ pid, address }));
-  await assert.rejects(start(t, { dataDir }), /a version before 0\.6\.0; stop it first, or upgrade it/);
-  assert.equal(await first.client.set('job', '1'), 'OK');
-});
-
 test('each user of a folder gets the status and the metrics of the node, until it stops', async (t) => {
   const dataDir = join(folders, 'status');
   const users = [await start(t, { dataDir }), await start(t, { dataDir })];

@@ -1,8 +1,7 @@
 import { connect, type Socket } from 'node:net';
-import { type Address, isUnspecified, type Logger, parseAddress, StartError, settingName } from '#base';
+import { type Logger, parseAddress, StartError, settingName } from '#base';
 import { isInOtherContainer, type Owner, relay } from '#base/data-directory';
 import { differingOptions } from './node-options.ts';
-import { peek, probeCommand } from './password-gate.ts';
 import { ownerQueryHandler } from './queries.ts';
 import type { ResolvedOptions } from './resolved-options.ts';
 
@@ -18,25 +17,15 @@ export interface OwnerLink {
 /** Timeout for the first response, in milliseconds. */
 const responseTimeoutMs = 5_000;
 
-/** What this process's clients send as their password. At most one of the two is set. */
-interface Passwords {
-  readonly secret?: string | undefined;
-  readonly generatedPassword?: string | undefined;
-}
-
-/** Connects to the owner's node. Resolves to undefined if it does not respond, and rejects if its secret differs. */
-export async function connectToOwner(owner: Owner, passwords: Passwords): Promise<OwnerLink | undefined> {
-  const { secret, generatedPassword } = passwords;
-  const passwordPort = generatedPassword === undefined ? undefined : owner.passwordPort;
-  const address = passwordPort ? { host: '127.0.0.1', port: passwordPort } : localAddressOf(owner);
+/** Connects to the owner's node. Resolves to undefined if it does not respond, and rejects if its password differs. */
+export async function connectToOwner(owner: Owner, password: string | undefined): Promise<OwnerLink | undefined> {
+  const address = { host: '127.0.0.1', port: owner.passwordPort ?? parseAddress(owner.address)!.port };
   const dial = ({ allowHalfOpen }: { allowHalfOpen: boolean }): Socket =>
     connect({ ...address, noDelay: true, allowHalfOpen });
-  const relayClient = (client: Socket): void => relay(client, dial({ allowHalfOpen: true }));
   // This connection checks the password with a Redis command, and then stays open to detect when the node stops.
   const monitor = dial({ allowHalfOpen: false }).on('error', () => {});
   const closed = new Promise<void>((resolve) => monitor.once('close', () => resolve()));
-  const password = passwordPort ? generatedPassword : secret;
-  monitor.write(password === undefined ? probeCommand : `*2\r\n$4\r\nAUTH\r\n${bulkString(password)}`);
+  monitor.write(commandOf(password === undefined ? ['PING'] : ['AUTH', password]));
   monitor.setTimeout(responseTimeoutMs, () => monitor.destroy());
   const reply = await Promise.race([closed, new Promise<Buffer>((resolve) => monitor.on('data', resolve))]);
   monitor.setTimeout(0);
@@ -44,47 +33,23 @@ export async function connectToOwner(owner: Owner, passwords: Passwords): Promis
   if (/^(\+|-CLUSTERDOWN)/.test(String(reply)))
     return {
       closed,
-      relay: generatedPassword && !passwordPort ? withDefaultUser(generatedPassword, relayClient) : relayClient,
+      relay: (client) => relay(client, dial({ allowHalfOpen: true })),
       close: () => void monitor.destroy(),
     };
   monitor.destroy();
-  if (/^-(NOAUTH|WRONGPASS|ERR AUTH)/.test(String(reply)))
-    throw new StartError(
-      'conflict',
-      `process ${owner.pid} uses the same ${settingName('data-dir')} with a different secret; stop it first`,
-    );
+  if (/^-(NOAUTH|WRONGPASS|ERR AUTH)/.test(String(reply))) throw passwordConflict(owner);
   return undefined;
 }
 
-const bulkString = (text: string): string => `$${text.length}\r\n${text}\r\n`;
+const commandOf = (words: readonly string[]): string =>
+  `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
 
-/**
- * Adds the user `default` to a client's initial `AUTH` command. A node without a password accepts that form with any
- * password, but rejects the form without a user.
- */
-function withDefaultUser(password: string, accept: (client: Socket) => void): (client: Socket) => void {
-  // Some clients send `CLIENT SETINFO` or a similar command first.
-  const command = new RegExp(`\\*2\r\n\\$4\r\nAUTH\r\n(?=\\$${password.length}\r\n${password}\r\n)`, 'i');
-  return (client) =>
-    peek(client, (text) => {
-      client.read();
-      client.unshift(
-        text.replace(command, () => `*3\r\n${bulkString('AUTH')}${bulkString('default')}`),
-        'latin1',
-      );
-      accept(client);
-    });
-}
-
-/**
- * Returns the owner's local address. An owner older than 0.6.0 may advertise an address that reaches another machine,
- * so its bind address is used. Such an owner is contacted only to report that it is incompatible.
- */
-function localAddressOf({ address, listen = '', options }: Owner): Address {
-  const { port } = parseAddress(address)!;
-  const isLegacyOwner = !options;
-  const bindHost = isLegacyOwner ? parseAddress(listen)?.host : undefined;
-  return { host: bindHost === undefined || isUnspecified(bindHost) ? '127.0.0.1' : bindHost, port };
+function passwordConflict({ pid }: Owner): StartError {
+  return new StartError(
+    'conflict',
+    `process ${pid} uses the same ${settingName('data-dir')} with a different secret or ${settingName('require-password')}; ` +
+      'stop it first, and give all processes the same values',
+  );
 }
 
 /**
@@ -99,12 +64,7 @@ export async function negotiateWith(
 ): Promise<boolean> {
   const { listen, port, host } = config;
   const messagePrefix = `process ${owner.pid} uses ${settingName('data-dir')} ${dataDir}`;
-  // `questions` is the owner file's name for the query port. Only 0.6.0 and later write both fields.
-  if (!owner.options || !owner.questions)
-    throw new StartError(
-      'unsupported',
-      `${messagePrefix} with a version before 0.6.0; stop it first, or upgrade it to 0.6.0. This version can read its data`,
-    );
+  if (config.generatesPassword !== (owner.passwordPort !== undefined)) throw passwordConflict(owner);
   const queryOwner = ownerQueryHandler(owner.questions);
   const tryQuery = (query: Parameters<typeof queryOwner>[0]) => queryOwner(query).catch(() => undefined);
   if (owner.listen !== listen)

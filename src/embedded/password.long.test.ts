@@ -100,35 +100,15 @@ test('concurrent claims agree on one password, and a damaged file is replaced', 
   assert.equal(await claimPassword(dataDir, generatePassword()), replacement);
 });
 
-for (const hasFixedPort of [false, true])
-  test(`the password is enforced once no process without it remains, on ${hasFixedPort ? 'a fixed' : 'any'} port`, async (t) => {
-    const options = { dataDir: temporaryDirectory('dcache-password-'), port: hasFixedPort ? await freePort() : 0 };
-    const withoutPassword = { ...options, requirePassword: false };
-    const oldHost = await start(t, withoutPassword);
-    const newer = await start(t, options);
-    const { username, password } = new URL(newer.url);
-    assert.deepEqual(await send(newer.port, `AUTH ${username} ${password}`, 'SET k v'), ['+OK', '+OK']);
-    if (!hasFixedPort) assert.deepEqual(await send(newer.port, `auth ${password}`, 'EXISTS k'), ['+OK', ':1']);
-
-    await oldHost.stop();
-    const isEnforced = async (): Promise<boolean> => (await send(newer.port, 'PING').catch(() => []))[0] === noAuth;
-    await until('the new host enforces the password', isEnforced);
-    const older = await start(t, withoutPassword);
-    assert.deepEqual(await send(older.port, `SET k ${'v'.repeat(100_000)}`), ['+OK']);
-    const stranger = connect(newer.port, '127.0.0.1').on('error', () => {});
-    stranger.write('PING\r\n');
-    assert.equal(String((await once(stranger, 'data'))[0]), '+PONG\r\n');
-    const closed = once(stranger, 'close');
-    await older.stop();
-    await closed;
-    assert.ok(await isEnforced());
-  });
-
-test('a process with a secret cannot share a node with a generated password', async (t) => {
-  const dataDir = temporaryDirectory('dcache-password-');
-  await start(t, { dataDir });
-  await start(t, { dataDir, requirePassword: false });
-  await assert.rejects(start(t, { dataDir, secret: 'a-secret-of-this-test' }), /with a different secret/);
+test('processes with different kinds of passwords cannot share a directory, and the host keeps its own', async (t) => {
+  const kinds = [{}, { requirePassword: false }, { secret: 'a-secret-of-this-test' }];
+  for (const hostKind of kinds) {
+    const dataDir = temporaryDirectory('dcache-password-');
+    const host = await start(t, { dataDir, ...hostKind });
+    for (const kind of kinds.filter((kind) => kind !== hostKind))
+      await assert.rejects(start(t, { dataDir, ...kind }), /with a different secret or requirePassword; stop it/);
+    assert.deepEqual(await send(host.port, 'PING'), [host.password ? noAuth : '+PONG']);
+  }
 });
 
 test('no other node can join a node without listen', {

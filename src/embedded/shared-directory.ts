@@ -1,10 +1,8 @@
 import { randomBytes } from 'node:crypto';
-import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { lstat, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
-import { connect } from 'node:net';
 import { join, resolve } from 'node:path';
-import { fileError, parseAddress, StartError, settingName } from '#base';
+import { fileError, StartError, settingName } from '#base';
 import {
   inheritOwnership,
   makePrivateDirectory,
@@ -65,9 +63,6 @@ export class SharedDirectory {
    * function, or undefined if another process holds the lock.
    */
   async lock(): Promise<(() => Promise<void>) | undefined> {
-    const owner = await this.readOwner();
-    // The lock of version 0.3.0 does not work across containers, so check whether such an owner is still listening.
-    if (owner && !owner.hasSocketLock && (await isReachable(owner.address))) return undefined;
     try {
       await this.#checkReservedNames();
       const release = await nodeFileSystem.lock(this.path);
@@ -97,6 +92,7 @@ export class SharedDirectory {
     await makePrivateDirectory(join(this.path, privateDirectory));
     const temporaryName = `${ownerFile}.part`;
     await rm(join(this.path, temporaryName), { force: true });
+    // Without `hasSocketLock`, version 0.13.0 would not take over while any program listens at the address.
     await this.#createFile(temporaryName, JSON.stringify({ ...owner, hasSocketLock: true, network: networkId() }));
     await nodeFileSystem.rename(join(this.path, temporaryName), join(this.path, ownerFile));
     // During a rolling reload, processes of version 0.13.0 look here. Git would store only the link's target path.
@@ -155,14 +151,4 @@ export class SharedDirectory {
         `it contains ${conflictingName}, a name reserved by the node; move it elsewhere, or use a subdirectory`,
       );
   }
-}
-
-async function isReachable(address: string): Promise<boolean> {
-  const socket = connect(parseAddress(address)!);
-  return once(socket, 'connect', { signal: AbortSignal.timeout(1_000) })
-    .then(
-      () => true,
-      () => false,
-    )
-    .finally(() => socket.on('error', () => {}).destroy());
 }

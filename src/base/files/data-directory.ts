@@ -15,20 +15,16 @@ export { networkId, relay } from '../host/directory-bridge.ts';
 /** The process that hosts the embedded node of a data directory. (docs/design/embedded.md#local-access) */
 export interface Owner {
   readonly pid: number;
-  /** The address that other processes connect to: a loopback address, or the advertised address up to version 0.5.0. */
+  /** The loopback address that other processes connect to. */
   readonly address: string;
   readonly listen?: string | undefined;
-  /** The fixed client port, or 0. Version 0.3.0 writes neither this field nor `questions`. */
-  readonly port?: number;
-  /** A hash of the `backup` option. Missing up to version 0.4.0, which opens no port for other processes. */
+  /** A hash of the `backup` option. */
   readonly backupId?: string;
   /** The query port. Other versions read this property, so its name must not change. */
-  readonly questions?: QuestionPort;
-  /** Whether the owner holds a socket lock. Missing in version 0.3.0, whose lock does not work across containers. */
-  readonly hasSocketLock?: boolean;
-  /** The options that apply to the whole node, as text. Missing up to version 0.5.0. */
+  readonly questions: QuestionPort;
+  /** The options that apply to the whole node, as text. */
   readonly options?: Readonly<Record<string, string>>;
-  /** The owner's network namespace (see `networkId`). Missing up to version 0.6.0. */
+  /** The owner's network namespace (see `networkId`). */
   readonly network?: string | undefined;
   /**
    * The loopback port for processes that send the generated password, which the query `password` returns. Missing if the
@@ -47,11 +43,8 @@ export interface QuestionPort {
 export const privateDirectory = 'dcache.private';
 export const ownerFile: string = join(privateDirectory, 'owner');
 
-/**
- * All places where a version writes the owner file. Older names take priority, because old versions do not remove newer
- * versions' files.
- */
-export const ownerFiles: readonly string[] = ['owner.json', 'owner', 'dcache.owner', ownerFile];
+/** Version 0.13.0 uses the first two names. They take priority, because that version does not remove the last file. */
+export const ownerFiles: readonly string[] = ['owner', 'dcache.owner', ownerFile];
 
 /**
  * Parses an owner file. Returns undefined if it is missing or unreadable, or is an unrelated file with the same name.
@@ -59,7 +52,8 @@ export const ownerFiles: readonly string[] = ['owner.json', 'owner', 'dcache.own
 export async function readOwnerFile(path: string): Promise<Owner | undefined> {
   try {
     const owner = JSON.parse(await readFile(path, 'utf8')) as Owner;
-    return Number.isSafeInteger(owner.pid) && parseAddress(owner.address) ? owner : undefined;
+    const isOwner = Number.isSafeInteger(owner.pid) && typeof owner.questions.key === 'string';
+    return isOwner && parseAddress(owner.address) ? owner : undefined;
   } catch {
     return undefined;
   }
@@ -72,7 +66,7 @@ export async function readOwnerFile(path: string): Promise<Owner | undefined> {
 export async function ownerOf(directory: string): Promise<Owner | undefined> {
   const found = await Promise.all(ownerFiles.map((name) => readOwnerFile(join(directory, name))));
   const owner = found.find(Boolean);
-  if (!owner?.questions || !isInOtherContainer(owner)) return owner;
+  if (!owner || !isInOtherContainer(owner)) return owner;
   const [clientPort, queryPort] = await Promise.all([
     importPort(directory, 'clients'),
     importPort(directory, 'questions'),
@@ -97,7 +91,7 @@ export async function shareWithContainers(directory: string, { address, question
   if (networkId() === undefined) return () => {};
   const ports = [
     ['clients', parseAddress(address)!.port],
-    ['questions', questions!.port],
+    ['questions', questions.port],
   ] as const;
   const servers = await Promise.all(ports.map(([name, port]) => exportPort(directory, name, port)));
   await Promise.all(ports.map(([name]) => inheritOwnership(join(directory, socketName(name)))));

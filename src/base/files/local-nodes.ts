@@ -10,9 +10,8 @@ import { type Owner, readOwnerFile } from './data-directory.ts';
 
 /** The contents of a node's file in the registry. `questions` describes the node's query port. */
 export interface LocalNodeEntry
-  extends Required<Pick<Owner, 'pid' | 'address' | 'questions'>>,
-    Pick<Owner, 'passwordPort'> {
-  /** The address that the node's application uses, and its RPC address. Missing up to version 0.12.0. */
+  extends Pick<Owner, 'pid' | 'address' | 'questions' | 'passwordPort'> {
+  /** The address that the node's application uses, and its RPC address. */
   readonly otherAddresses?: readonly string[];
   readonly cwd: string;
   readonly dataDir: string | undefined;
@@ -90,7 +89,7 @@ async function readEntry(path: string): Promise<LocalNodeEntry | undefined> {
   const stats = await lstat(path).catch(() => undefined);
   if (!stats?.isFile() || stats.size > maxEntryBytes) return undefined;
   const entry = (await readOwnerFile(path)) as Partial<LocalNodeEntry> | undefined;
-  return typeof entry?.questions?.key === 'string' && Array.isArray(entry.proofs)
+  return Array.isArray(entry?.proofs)
     ? (entry as LocalNodeEntry)
     : undefined;
 }

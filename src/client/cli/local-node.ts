@@ -250,20 +250,13 @@ function chooseNode(nodes: readonly RunningNode[]): RunningNode | undefined {
   return readyNodes.find(({ status }) => status.role === 'leader') ?? readyNodes[0] ?? nodes[0];
 }
 
-/** Returns the running node that owns a data directory. Throws if there is none, or if it is too old to be queried. */
+/** Returns the running node that owns a data directory. Throws if there is none. */
 async function findNodeIn(directory: string): Promise<RunningNode> {
   const owner = await ownerOf(directory);
-  // Only the owner files of 0.6.0 and later have both `options` and `questions`, the node's local control endpoint.
-  if (owner && (!owner.options || !owner.questions))
-    throw new ClientError(
-      'unsupported',
-      `the node in ${directory} is older than 0.6.0 and cannot be reached through its data directory; configure a port for it, and use --addr`,
-    );
   const status = owner && !(await isCopiedDirectory(directory, owner)) && (await queryStatus(owner));
   if (status)
     return {
       ...owner,
-      questions: owner.questions!,
       status,
       dataDir: resolve(directory),
       cwd: '',
@@ -280,7 +273,7 @@ async function findNodeIn(directory: string): Promise<RunningNode> {
 async function isCopiedDirectory(directory: string, owner: Owner): Promise<boolean> {
   if (isInOtherContainer(owner)) return false;
   const original = (await registeredNodes(secretFromEnv())).find(
-    ({ questions }) => questions.key === owner.questions!.key,
+    ({ questions }) => questions.key === owner.questions.key,
   )?.dataDir;
   return !!original && existsSync(original) && !isSameDirectory(original, directory);
 }
@@ -290,7 +283,7 @@ async function isCopiedDirectory(directory: string, owner: Owner): Promise<boole
  * another program may own the port, and must not receive the secret.
  */
 function queryStatus({ questions }: Owner): Promise<NodeStatus | undefined> {
-  return askAt(questions!, 'status')
+  return askAt(questions, 'status')
     .then((text) => JSON.parse(text) as NodeStatus)
     .catch(() => undefined);
 }

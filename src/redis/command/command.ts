@@ -361,7 +361,6 @@ export class RespClient extends ClientState implements TrackedClient {
     this.access = parts.access;
     this.role = parts.server.role;
     this.usage = parts.server.metrics.usage.open(anonymousGrant.name, 'resp', this.address);
-    if (parts.server.isPasswordWaived?.()) this.grant(anonymousGrant, /* authorization */ '');
   }
 
   /**
@@ -474,8 +473,6 @@ export interface RespServer extends Topology {
   readonly authorize: Authorize | undefined;
   /** Registers a callback for the revocation of a token. */
   readonly hold?: HoldToken;
-  /** Whether a new connection currently needs no password, although `authorize` is set. */
-  readonly isPasswordWaived?: (() => boolean) | undefined;
   /** Looks up a command by name, ignoring case. */
   commandNamed(name: Uint8Array): RespCommand | undefined;
   readonly accounting: Accounting;

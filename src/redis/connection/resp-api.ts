@@ -61,7 +61,6 @@ export interface RespApiOptions
         RespServer,
         | 'authorize'
         | 'hold'
-        | 'isPasswordWaived'
         | 'firstClientId'
         | 'role'
         | 'portOf'
@@ -146,7 +145,6 @@ export function createRespServer(options: RespApiOptions, clients: ReadonlyMap<n
     clients,
     firstClientId: options.firstClientId ?? 1,
     authorize,
-    isPasswordWaived: options.isPasswordWaived,
     startedAtMs: clock.monotonicMs(),
     pause: new Pause(clock),
     monitors: new Monitors(),

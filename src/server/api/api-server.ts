@@ -212,7 +212,6 @@ export class ApiServer {
       backup,
       holdsCommands: () => this.#options.waitingClients?.isHolding ?? false,
       whyLoading: this.#options.whyLoading,
-      isPasswordWaived: () => this.#options.security.tokens?.isWaived ?? false,
       status: () => diagnostics.status(),
       firstClientId: (settings.standalone ? 0 : randomInt(clientIdRanges)) * clientIdsPerRange + 1,
       disk: this.#options.disk,

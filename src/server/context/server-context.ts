@@ -2,7 +2,6 @@ import type { MessagePort } from 'node:worker_threads';
 import type { Clock, Known, Logger } from '#base';
 import type { EvictionPolicy } from '#store';
 import type { BackupHooks } from '../backup/hooks.ts';
-import type { LocalPassword } from '../settings/options.ts';
 
 /** Dependencies that your application provides to a server: a logger, a clock and callbacks. */
 export interface ServerContext {
@@ -37,7 +36,7 @@ export interface ServerContext {
    * A full-access password that only this node knows. Unlike `token`, it does not authenticate peers, and does not count
    * as protection for a port that other machines can reach. Not supported with `ioThreads`.
    */
-  readonly password?: LocalPassword | undefined;
+  readonly password?: string | undefined;
   /** Called whenever a client's token or password is missing or wrong. */
   readonly onUnauthenticated?: () => void;
   /** Additional Serf keys to accept while you rotate `encrypt`. Default none. */

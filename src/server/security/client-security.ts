@@ -19,7 +19,7 @@ export class ClientSecurity {
         `${settingName('metrics-token')} requires ${settingAdvice('auth-token-file', (name) => name, 'a secret')}: ` +
           'without it, every client has full access',
       );
-    if (password) this.tokens = new Tokens([password.value], undefined, () => password.isWaived);
+    if (password) this.tokens = new Tokens([password]);
     else if (source !== undefined) this.tokens = new Tokens(source, metricsToken || undefined);
   }
 

@@ -3,7 +3,6 @@ import { settingName } from '#base';
 import {
   type Authorize,
   allows,
-  anonymousGrant,
   DcacheError,
   type Grant,
   type HoldToken,
@@ -39,17 +38,12 @@ interface TokenIndex {
 export class Tokens {
   readonly #source: string | readonly string[];
   readonly #metricsToken: string | undefined;
-  readonly #isWaived: () => boolean;
   readonly #holders = new Set<Holder>();
   #lines: readonly TokenLine[];
   #index: TokenIndex;
 
-  /**
-   * Loads a token file, or uses a list of administrator's tokens. Throws a `TypeError` that names any invalid line.
-   * While `isWaived` returns true, a client without a token has full access.
-   */
-  constructor(source: string | readonly string[], metricsToken?: string, isWaived: () => boolean = () => false) {
-    this.#isWaived = isWaived;
+  /** Loads a token file, or uses a list of administrator's tokens. Throws a `TypeError` that names any invalid line. */
+  constructor(source: string | readonly string[], metricsToken?: string) {
     this.#source = source;
     this.#metricsToken = metricsToken;
     const file = typeof source === 'string' ? readTokenFile(source) : undefined;
@@ -62,10 +56,6 @@ export class Tokens {
     if (error) throw error;
     this.#lines = lines;
     this.#index = this.#buildIndex();
-  }
-
-  get isWaived(): boolean {
-    return this.#isWaived();
   }
 
   get files(): readonly string[] {
@@ -130,7 +120,7 @@ export class Tokens {
     const cached = grantsByHeader.get(authorization);
     if (cached) return cached;
     const token = tokenOf(authorization);
-    if (token === undefined) return this.#isWaived() ? anonymousGrant : undefined;
+    if (token === undefined) return undefined;
     const grant = grantsByDigest.get(digestOf(token));
     if (grantsByHeader.size >= maxCachedHeaders) grantsByHeader.clear();
     if (grant && authorization.length <= maxCachedHeaderLength) grantsByHeader.set(authorization, grant);

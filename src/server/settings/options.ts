@@ -29,7 +29,7 @@ export interface ResolvedOptions extends Omit<FilledOptions, 'addr' | 'join'> {
   readonly token?: string | undefined;
   /** Additional tokens to accept while `token` is being rotated. */
   readonly otherTokens?: readonly string[];
-  readonly password?: LocalPassword | undefined;
+  readonly password?: string | undefined;
   /** Additional Serf keys to accept while `encrypt` is being rotated. */
   readonly otherKeys?: readonly string[];
   /** Whether `dataDir` is used only until the machine stops. If so, the log need not be synced to disk. */
@@ -279,11 +279,4 @@ function parseAdvertise(text: string | undefined): ResolvedOptions['advertise'] 
   const parsed = parseAddress(text) ?? parseAddress(`${bracketedHost}:0`);
   if (!parsed) throw new TypeError(`${settingName('advertise')} must be host or host:port, got ${show(text)}`);
   return { host: parsed.host, port: parsed.port === 0 ? undefined : parsed.port };
-}
-
-/** See `ServerContext.password`. */
-export interface LocalPassword {
-  readonly value: string;
-  /** While this is true, clients may omit the password. Call `Server.reload` afterward to disconnect them. */
-  readonly isWaived: boolean;
 }
