@@ -120,7 +120,7 @@ export class DcacheError extends Error {
 /** The trailing metadata key for a failed gRPC call's error code, which is more specific than the gRPC status. */
 export const errorMetadata = 'dcache-error';
 
-/** The trailing metadata key for a `FailureReason`. Servers up to 0.7.0 do not send it. */
+/** The trailing metadata key for a `FailureReason`. */
 export const reasonMetadata = 'dcache-reason';
 
 /**

@@ -14,9 +14,8 @@ export interface ScannedKey {
 }
 
 /**
- * Reads the pages of a scan. All pages come from one server, because in versions up to 0.3.0 a cursor is valid only on
- * the server that issued it. If that server fails, the scan restarts on another, so keys may be repeated but are never
- * missed.
+ * Reads the pages of a scan. If a server fails, the scan continues on another. If that server rejects the cursor, the scan
+ * restarts, so keys may be repeated but are never missed.
  */
 export async function* scanPages(
   caller: Caller,
@@ -48,7 +47,7 @@ export async function* scanPages(
         if (shouldStop || (failure.kind === 'final' && !isCursorRejected))
           throw finalError(failure, 'read', /* mayBeApplied */ false, link.address);
         link = undefined;
-        cursor = '';
+        if (isCursorRejected) cursor = '';
         await caller.pause(limit);
       }
     }

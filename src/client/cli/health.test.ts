@@ -108,20 +108,3 @@ test('if only one node can be asked, it must know a leader', () => {
   assert.equal(faultSeenBy({ id: 'a', leader: 'b' }), undefined);
   assert.equal(faultSeenBy({ id: 'a', leader: undefined })?.reason, 'no-leader');
 });
-
-test('under a leader of an earlier version, full disks and a lost majority are still faults', () => {
-  const full = (id: string): ServerView => ({ ...follower(id), isDiskFull: true });
-  const faultTolerance = { toleratedFailures: 0, lostNodes: [] };
-  for (const version of ['0.9.0', '0.10.0']) {
-    const old = { ...leader('a'), version, faultTolerance };
-    assert.equal(findClusterFault(three, [old, full('b'), follower('c')]), undefined);
-    faulty(
-      findClusterFault(three, [old, full('b'), full('c')]),
-      /^only 1 of 3 voters have free disk space/,
-      'disk-full',
-    );
-    faulty(findClusterFault(three, [old, down('b'), down('c')]), /^only 1 of 3 voters responded/);
-  }
-  const current = { ...leader('a'), version: '0.11.0', faultTolerance };
-  assert.equal(findClusterFault(three, [current, full('b'), down('c')]), undefined);
-});

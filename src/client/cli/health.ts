@@ -4,14 +4,10 @@ import { escapeLine } from '../output/format.ts';
 /** The roles that accept writes: a cluster's leader, and any node that runs a storage engine instead of Raft. */
 const writableRoles: ReadonlySet<string> = new Set(['leader', 'engine']);
 
-/** Matches versions before 0.11.0, whose `faultTolerance` report ignores full disks and lost connections. */
-const partialAssessmentVersions = /^0\.(\d|10)\./;
-
 /** A server's status, or the error that occurred while querying it. */
 export type ServerView =
   | (Pick<NodeStatus, 'id' | 'raftId' | 'cluster' | 'role' | 'appliedIndex' | 'servers' | 'faultTolerance'> & {
       readonly isDiskFull?: boolean;
-      readonly version?: string;
     })
   | { readonly id: string; readonly error: string };
 type StatusReply = Exclude<ServerView, { readonly error: string }>;
@@ -25,7 +21,7 @@ export interface ClusterFault {
 
 /**
  * Returns the reason that the cluster cannot accept writes, or undefined if it can. The leader's `faultTolerance`
- * report is authoritative. If that report is missing or incomplete, the reason is derived from all servers' statuses.
+ * report is authoritative. If that report is missing, the reason is derived from all servers' statuses.
  */
 export function findClusterFault(
   servers: readonly Pick<ServerInfo, 'id' | 'voteStatus'>[],
@@ -34,7 +30,7 @@ export function findClusterFault(
   const responses = views.filter((view): view is StatusReply => !('error' in view));
   // Prefer the most up-to-date leader, because an isolated leader may not know that it has been replaced.
   const [leader] = responses.filter(({ role }) => role === 'leader').sort((a, b) => b.appliedIndex - a.appliedIndex);
-  if (!leader?.faultTolerance || partialAssessmentVersions.test(leader.version ?? ''))
+  if (!leader?.faultTolerance)
     return findQuorumFault(servers, responses) ?? findDiskFault(servers, responses) ?? outageOf(leader ?? {});
   const outage = outageOf(leader);
   // If the quorum is lost, prefer that explanation, which is more specific.

@@ -134,7 +134,7 @@ test('an aborted or expired call is no reply, so it does not hide a large respon
   assert.equal(link.activity().replies, 0);
 });
 
-test('an avoided server that rejects probes, as 0.11.0 does, is used again once it replies', async () => {
+test('an avoided server that rejects probes is used again once it replies', async () => {
   const link = new Link((await start('n0')).address, { tls: undefined, token: undefined });
   started.push({ stop: async () => link.close() });
   assert.equal(await link.probe(), 'rejected');

@@ -221,7 +221,7 @@ export class Link implements WatchedServer {
       await unaryCall(this.#createCallSetup(session, cacheServiceV1.getMany, options), probeRequest);
       return 'ok';
     } catch (error) {
-      // Servers up to 0.11.0 reject a read of no keys.
+      // Even a rejection, for example of the token, shows that the server responds.
       return error instanceof CallError && toFailure(error, this.address).kind === 'final' ? 'rejected' : 'failed';
     }
   }

@@ -72,14 +72,8 @@ export interface Failure {
   readonly stated?: 'undone' | 'unknown' | undefined;
 }
 
-/**
- * Patterns that extract the details of a failure from its message. Servers up to 0.7.0 report these details only in the
- * message. Use a pattern only if the trailing metadata does not contain the detail.
- */
-const legacyPatterns = {
-  noLeader: /leader/,
-  undone: /nothing was/,
-  doubt: /may or may not/,
+/** The gRPC layer of a server sends these failures without a dcache error code, so only their messages identify them. */
+const transportMessages = {
   tooLarge: /^a message above/,
   noMethod: /^there is no method /,
 };
@@ -110,7 +104,7 @@ export function toFailure(error: CallFailure, address: string): Failure {
   ): Failure => ({
     kind,
     isLinkDown,
-    isForeign: kind === 'final' && !legacyPatterns.noMethod.test(details),
+    isForeign: kind === 'final' && !transportMessages.noMethod.test(details),
     error: new ClientError(code, `${address}: ${message}`, { cause: error }),
   });
   switch (error.code) {
@@ -131,13 +125,13 @@ export function toFailure(error: CallFailure, address: string): Failure {
     case Status.dataLoss:
       return fail('unknown', 'internal');
     case Status.resourceExhausted:
-      if (legacyPatterns.tooLarge.test(details)) return tooLarge(error, address);
+      if (transportMessages.tooLarge.test(details)) return tooLarge(error, address);
       // dcache does not use this wording, so the limit must come from a proxy with another gRPC implementation.
       if (/larger than max/.test(details)) return { ...tooLarge(error, address), isForeign: true };
       return fail('final', 'busy');
     case Status.unimplemented:
       return fail('final', 'unsupported', {
-        message: legacyPatterns.noMethod.test(details) ? describeUnknownMethod(details) : details,
+        message: transportMessages.noMethod.test(details) ? describeUnknownMethod(details) : details,
       });
     default:
       return fail('final', codesByStatus[error.code] ?? 'internal');
@@ -199,15 +193,14 @@ export function connectionFailure(
  */
 function serverDetailsOf(
   code: ErrorCode,
-  { metadata, details }: CallFailure,
+  { metadata }: CallFailure,
 ): { readonly isLeaderless: boolean; readonly stated?: Failure['stated'] } {
   const reason = metadata?.get(reasonMetadata)[0] as FailureReason | undefined;
-  if (isUnknownOutcome(code))
-    return { isLeaderless: false, stated: reason || legacyPatterns.doubt.test(details) ? 'unknown' : undefined };
+  if (isUnknownOutcome(code)) return { isLeaderless: false, stated: 'unknown' };
   if (code !== 'timeout') return { isLeaderless: code === 'no-leader' };
   // This attempt has timed out, possibly because there is no leader.
-  const isLeaderless = reason ? reason === 'no-leader' : legacyPatterns.noLeader.test(details);
-  const isUndone = reason ? isLeaderless || reason === 'too-late' : legacyPatterns.undone.test(details);
+  const isLeaderless = reason === 'no-leader';
+  const isUndone = isLeaderless || reason === 'too-late';
   return { isLeaderless, stated: isUndone ? 'undone' : undefined };
 }
 

@@ -32,9 +32,6 @@ export function formatStatus(
   }
   const statuses = views.filter((view): view is NodeStatus => !('error' in view));
   const lines = alignColumns(rows);
-  for (const { id, unencryptedPeers } of statuses)
-    if (unencryptedPeers)
-      lines.push(`connections from ${id} to ${unencryptedPeers.join(', ')} are not encrypted; upgrade these nodes`);
   for (const { id, isDiskFull } of statuses)
     if (isDiskFull)
       lines.push(

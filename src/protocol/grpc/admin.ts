@@ -78,7 +78,6 @@ export interface NodeStatus {
    * Peers whose connections are unencrypted despite a shared key, because they run an old version. Absent if there are
    * none.
    */
-  readonly unencryptedPeers?: readonly string[];
 }
 
 /** Entry counts from a restore. */
@@ -123,7 +122,6 @@ export function grpcStatus(status: NodeStatus, version: string): StatusResponse 
     leader: leader ?? '',
     ready: isReady,
     diskFull: status.isDiskFull,
-    unencryptedPeers: [...(status.unencryptedPeers ?? [])],
     warnings: [...(status.warnings ?? [])],
     commitIndex: BigInt(commitIndex),
     appliedIndex: BigInt(appliedIndex),
@@ -181,7 +179,6 @@ export function fromGrpcStatus(message: StatusResponse): NodeStatus & { readonly
         ...(message.faultTolerance.isOutOfSpace && { isOutOfSpace: true }),
       },
     }),
-    ...(message.unencryptedPeers.length > 0 && { unencryptedPeers: message.unencryptedPeers }),
     ...(message.warnings.length > 0 && { warnings: message.warnings }),
     commitIndex: Number(message.commitIndex),
     appliedIndex: Number(message.appliedIndex),

@@ -127,11 +127,11 @@ test('a held announcement is renewed until its release', () => {
   assert.equal(waitMs(), 1_000);
 });
 
-test('each announcement of version 0.8.0 lasts for ten timeouts, and none beyond its term', () => {
+test('an announcement without an end lasts for ten timeouts, and none beyond its term', () => {
   const { time, core, follower, waitMs } = pair();
-  for (let left = 2; left > 0; left--) {
+  for (const rejectHint of [1, 2]) {
     time.nowMs += 1_000;
-    follower.onMessage(makeMessage(MessageType.heartbeat, 2, { from: 1, term: 2, reject: true }));
+    follower.onMessage(makeMessage(MessageType.heartbeat, 2, { from: 1, term: 2, reject: true, rejectHint }));
     follower.onMessage(makeMessage(MessageType.heartbeat, 2, { from: 1, term: 2 }));
     assert.equal(waitMs(), 5_000);
   }

@@ -8,8 +8,7 @@
  *   end     a heartbeat without `reject`, and the same number
  *
  * Both can overtake other messages, and can arrive twice on different connections. An ordinary heartbeat therefore does
- * not prove that the work has ended; only the numbers establish the order. Version 0.8.0 sends the number 0 and no end
- * message, and treats an end message as an ordinary heartbeat.
+ * not prove that the work has ended; only the numbers establish the order.
  */
 import type { Clock } from '#base';
 import { type Message, MessageType } from '../core/message.ts';
@@ -55,7 +54,7 @@ export class LeaderWork {
 
   /** Records the start or end of announced work. Call it for every message from the current leader. */
   onMessage({ type, reject: isStart, rejectHint: sequence, term }: Message): void {
-    const isAnnouncement = type === MessageType.heartbeat && (isStart || sequence !== 0);
+    const isAnnouncement = type === MessageType.heartbeat && sequence !== 0;
     if (!isAnnouncement) return;
     const nowMs = this.#clock.monotonicMs();
     if (term !== this.#term || sequence > this.#sequence) {

@@ -381,7 +381,6 @@ export class Group {
 
   /** Starts monitoring, key expiry and the other background tasks. */
   #startTasks(): void {
-    const { clock } = this.#options;
     const { log, stateMachine } = this;
     this.quorum.start();
     this.health.start();
@@ -415,8 +414,6 @@ export class Group {
         stateMachine,
         isLeader: () => log.isLeader,
         append,
-        isFromBackup: this.#hasRestoredState,
-        clock,
       }),
     );
   }

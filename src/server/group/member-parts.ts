@@ -77,12 +77,9 @@ export function createMemberParts(
     gossip: () => nodesOf(localNode.openLog.cluster, localNode.serf.members()),
     down: new DownList(() => localNode.openLog.cluster),
     members: hooks.memberNames,
-    leader: () => log.leader(),
     isLeading: () => log.isLeader && log.status().appliedTerm === log.status().term,
     // Only embedded nodes track outages. Their `expect` option is the smallest size that the cluster should have.
     isElastic: () => options.outage !== undefined && hooks.memberNames().length >= (settings.bootstrapExpect ?? 0),
-    isVoter: () => hooks.status()?.confState.voters.includes(log.id) ?? false,
-    announce: (lostNodes) => localNode.announce({ lostNodes }),
     clock,
   });
   const leaveNotices = new LeaveNotices({ log, links, members, clock });

@@ -38,7 +38,7 @@ function member(id: 1 | 2) {
   const log = { id, isLeader: id === 1, leader: () => 1, status: () => status, node: {} };
   const down = new DownList(() => 'c');
   const sent: HealthReport[] = [];
-  const lostNodes = { down, receive: mock.fn(), poll: mock.fn() };
+  const lostNodes = { down, poll: mock.fn() };
   const memory = { keptBytes: 0, maxBytes: 1, refusals: 0 };
   const health = new ClusterHealth({
     log: log as unknown as ClusterHealthOptions['log'],
@@ -167,18 +167,17 @@ test('members exchange the list of failed nodes in their reports, and update it 
     ],
   };
   const report = { heard: [1], backup, isStuck: false, appliedIndex: 0 };
+  const merge = mock.method(lostNodes.down, 'merge');
   health.receive(2, encodeReport({ ...report, assessment, down }));
   health.receive(2, encodeReport({ ...report, assessment: undefined, down }));
   health.receive(2, encodeReport({ ...report, assessment: undefined }));
   assert.deepEqual(
-    lostNodes.receive.mock.calls.map((call) => call.arguments),
+    merge.mock.calls.map((call) => call.arguments),
     [
-      [2, down, true],
-      [2, down, false],
-      [2, undefined, false],
+      [down, true],
+      [down, false],
     ],
   );
-  lostNodes.down.merge(down, /* isFromLeader */ false);
   clock.pass(1_000);
   assert.deepEqual([sent.at(-1)!.down, lostNodes.poll.mock.callCount()], [down, 1]);
 });

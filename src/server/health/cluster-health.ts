@@ -40,7 +40,7 @@ export interface ClusterHealthOptions {
   readonly security?: { readonly health: SecurityHealth } | undefined;
   readonly volume: () => Pick<VolumeGate, 'isFull' | 'maxBytes'>;
   readonly memory: () => MemoryUsage;
-  readonly lostNodes: Pick<LostNodes, 'down' | 'receive' | 'poll'>;
+  readonly lostNodes: Pick<LostNodes, 'down' | 'poll'>;
   readonly hasDisks: boolean;
   readonly clock: Clock;
 }
@@ -107,7 +107,8 @@ export class ClusterHealth {
     else {
       const report = decodeReport(payload);
       this.#receivedReports.set(from, { report, bytes: new Uint8Array(payload), age: 0 });
-      this.#options.lostNodes.receive(from, report.down, /* isFromLeader */ report.assessment !== undefined);
+      if (report.down)
+        this.#options.lostNodes.down.merge(report.down, /* isFromLeader */ report.assessment !== undefined);
       this.update();
     }
   }

@@ -68,7 +68,7 @@ export interface HealthReport {
   /** Only the leader sends `assessment` and `appliedIndex`. */
   readonly assessment: Assessment | undefined;
   readonly appliedIndex: number | undefined;
-  /** The sender's copy of the `DownList`. Versions before 0.12.0 do not send it. */
+  /** The sender's copy of the `DownList`. */
   readonly down?: DownRecord;
   /** Sent only if there are warnings. */
   readonly security?: SecurityHealth | undefined;

@@ -13,7 +13,7 @@ import {
 } from '#protocol/commands';
 import { CacheStateMachine } from '#state';
 import type { EvictionPolicy } from '#store';
-import { HandClock, turn } from '#testing';
+import { turn } from '#testing';
 import { createEvictionUpgrade } from './eviction-upgrade.ts';
 
 const entryOf = (command: Command) => ({ data: encodeLogEntry({ stampMs: 1, commands: [command] }) });
@@ -29,11 +29,9 @@ const set = (key: number): Command => ({
 async function levelAfter(
   eviction: EvictionPolicy,
   writes: number,
-  sinceBackupMs?: number,
   memberLevel = recencyEvictionLevel,
 ): Promise<number> {
   const stateMachine = new CacheStateMachine({ maxBytes: 1_000, eviction });
-  const clock = new HandClock();
   const append = async (command: Command) => {
     if (levelOf(command) > memberLevel) throw new Error('a member cannot read it');
     stateMachine.apply(entryOf(command));
@@ -42,11 +40,8 @@ async function levelAfter(
     stateMachine,
     isLeader: () => true,
     append,
-    isFromBackup: sinceBackupMs !== undefined,
-    clock,
   });
   for (let key = 0; key < writes; key++) stateMachine.apply(entryOf(set(key)));
-  clock.pass(sinceBackupMs ?? 0);
   for (let polls = 0; polls < 3; polls++) {
     poll();
     await turn();
@@ -68,14 +63,7 @@ test('only a cache that has evicted by a changed policy gives up its downgrade',
 
 test('a member of an earlier version prevents only the levels that it cannot read', async () => {
   for (const level of [evictionLevel, missesLevel, adaptiveEvictionLevel])
-    assert.equal(await levelAfter('sieve', 20, undefined, level), level);
-});
-
-test('a deployment through the backup can be rolled back for ten minutes', async () => {
-  assert.deepEqual(
-    [await levelAfter('sieve', 20, 599_000), await levelAfter('sieve', 20, 600_000)],
-    [1, recencyEvictionLevel],
-  );
+    assert.equal(await levelAfter('sieve', 20, level), level);
 });
 
 test('a replica from a snapshot evicts as its source does, before and after the upgrade', async () => {

@@ -1,4 +1,3 @@
-import type { Clock } from '#base';
 import {
   adaptiveEvictionLevel,
   type Command,
@@ -9,12 +8,6 @@ import {
 } from '#protocol/commands';
 import type { CacheStateMachine } from '#state';
 import type { EvictionPolicy } from '#store';
-
-/**
- * How long to delay the upgrade after restoring a backup. During this time, the deployment may be rolled back to an
- * older instance, which is not a member but must be able to read the backup.
- */
-const rollbackWindowMs = 600_000;
 
 const s3FifoLevels = [evictionLevel, missesLevel, adaptiveEvictionLevel, recencyEvictionLevel];
 
@@ -32,22 +25,13 @@ interface UpgradeContext {
   readonly isLeader: () => boolean;
   /** Appends a command to the log. Rejects if any member is too old to read it. */
   readonly append: (command: Command) => Promise<unknown>;
-  readonly isFromBackup: boolean;
-  readonly clock: Pick<Clock, 'monotonicMs'>;
 }
 
 /**
  * Returns the periodic task that switches a cluster to the current eviction algorithms. Earlier versions cannot read
  * the log afterwards, so the leader waits until the cache has evicted a key (docs/design/store.md#eviction).
  */
-export function createEvictionUpgrade({
-  stateMachine,
-  isLeader,
-  append,
-  isFromBackup,
-  clock,
-}: UpgradeContext): () => void {
-  const notBeforeMs = clock.monotonicMs() + (isFromBackup ? rollbackWindowMs : 0);
+export function createEvictionUpgrade({ stateMachine, isLeader, append }: UpgradeContext): () => void {
   let isUpgrading = false;
   const endAttempt = (): void => {
     isUpgrading = false;
@@ -60,7 +44,7 @@ export function createEvictionUpgrade({
     const { level, eviction, store } = stateMachine;
     const levels = levelsByPolicy[eviction].filter((step) => step > level);
     if (levels.length === 0) return;
-    if (isUpgrading || !isLeader() || clock.monotonicMs() < notBeforeMs || store.stats().evictions === 0) return;
+    if (isUpgrading || !isLeader() || store.stats().evictions === 0) return;
     isUpgrading = true;
     // After a failure, the next run of the task tries again.
     raiseLevels(levels).then(endAttempt, endAttempt);

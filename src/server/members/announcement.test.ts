@@ -42,7 +42,6 @@ const golden: readonly [Partial<Announcement>, Record<string, string>][] = [
   [{ storeAccess: 'confirming' }, { confirms: 'yes' }],
   [{ missing: [0, 2 ** 48] }, { missing: '0,2rrvthnxts' }],
   [{ isBackupFailing: true }, { backup: 'fails' }],
-  [{ lostNodes: ['a', 'b,%'] }, { lost: 'a,b%2C%25' }],
   [{ hasLostQuorum: true }, { quorum: 'lost' }],
   [{ isLeader: true }, { leads: 'yes' }],
   [{ isLeader: false }, { leads: 'no' }],
@@ -62,14 +61,6 @@ test('malformed and unknown tags mean the same as none', () => {
   const odd = { raft_id: '1.5', voters: '-1', disk: 'tape', disk_mib: 'much', cluster: '', vote: 'yes', role: 'web' };
   assert.deepEqual(decode(odd), decode({}));
   assert.deepEqual(encodeTags(decode({})), {});
-});
-
-test('many lost nodes displace no other tag', () => {
-  const lostNodes = Array.from({ length: 100 }, (_, at) => `node-${at}`);
-  const { fitted, omitted } = encodeTagsWithinLimit({ zone: 'a', missing: [7], lostNodes });
-  assert.ok(encodeMeta(new Map(Object.entries(fitted))).length <= 512);
-  const decoded = decode(fitted);
-  assert.deepEqual([decoded.zone, decoded.missing, decoded.lostNodes?.at(-1), omitted], ['a', [7], 'node-99', []]);
 });
 
 test('the tags of a fault fit into gossip beside the longest settings', () => {

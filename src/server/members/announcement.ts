@@ -1,4 +1,3 @@
-import querystring from 'node:querystring';
 import type { DiskKind } from '#backup';
 import { encodeTags as encodeMeta, maxMetaBytes } from '#serf';
 
@@ -55,8 +54,6 @@ export interface Announcement {
   readonly storeAccess: StoreAccessState | undefined;
   /** Set on a leader while any backup task is failing. Unlike `storeAccess`, this is used only for status reports. */
   readonly isBackupFailing: boolean;
-  /** The names of the lost nodes that this node knows of: see `lost-nodes.ts`. */
-  readonly lostNodes: readonly string[] | undefined;
   /** The Raft IDs of members that may be failing over: see `backup/lease/possible-successors.ts`. */
   readonly missing: readonly number[] | undefined;
   /** Set on a surviving member when a majority of its cluster has restarted without data. */
@@ -152,11 +149,6 @@ const codecs: { readonly [Field in keyof Announcement]: Codec<Announcement[Field
     decode: (tags) => (tags.has('confirms') ? 'confirming' : storeAccessTag.decode(tags)),
   },
   isBackupFailing: flag('backup', 'fails'),
-  lostNodes: tag<readonly string[]>(
-    'lost',
-    (value) => value.split(',').map((name) => querystring.unescape(name)),
-    (names) => names.map(querystring.escape).join(),
-  ),
   // The IDs are in base 36 to save space. A malformed ID decodes to 0, which stands for any member.
   missing: tag<readonly number[]>(
     'missing',
@@ -202,9 +194,7 @@ export function encodeTagsWithinLimit(announcement: Partial<Announcement>): {
 } {
   const rest = { ...announcement };
   const fits = (): boolean => encodeMeta(new Map(Object.entries(encodeTags(rest)))).length <= maxMetaBytes;
-  // Lost nodes, backup failures and termination affect only status reports, so they are dropped first and without a
-  // warning.
-  while (rest.lostNodes && !fits()) rest.lostNodes = rest.lostNodes.length > 1 ? rest.lostNodes.slice(1) : undefined;
+  // Backup failures and termination affect only status reports, so they are dropped first and without a warning.
   if (!fits()) rest.isBackupFailing = false;
   if (!fits()) rest.isTerminating = false;
   const wantedTagNames = Object.keys(encodeTags(rest));

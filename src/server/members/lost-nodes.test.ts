@@ -12,18 +12,13 @@ function cluster() {
   const members = new Set<string>();
   const nodes: LostNodes[] = [];
   const observer = (cluster = 'c') => {
-    const state = { isLeading: false, isVoter: true, isElastic: false, announced: undefined as unknown };
+    const state = { isLeading: false, isElastic: false };
     const lost = new LostNodes({
       down: new DownList(() => cluster),
       gossip: () => [...gossip.values()],
       members: () => [...members],
-      leader: () => 1,
       isLeading: () => state.isLeading,
-      isVoter: () => state.isVoter,
       isElastic: () => state.isElastic,
-      announce: (names) => {
-        state.announced = names;
-      },
       clock,
     });
     nodes.push(lost);
@@ -65,15 +60,6 @@ test('a node that has failed is lost after its removal, and one that has left is
   assert.deepEqual(lost.list(), ['c']);
 });
 
-test('only voters announce the lost nodes', () => {
-  const { lost, state, remove } = cluster();
-  remove('c');
-  assert.deepEqual(state.announced, ['c']);
-  state.isVoter = false;
-  lost.poll();
-  assert.deepEqual([lost.list(), state.announced], [['c'], undefined]);
-});
-
 test('each new member replaces one lost node, and a node that returns replaces no other', () => {
   const { gossip, lost, join, remove } = cluster();
   join('d');
@@ -102,7 +88,7 @@ test('a member that has announced its shutdown is not lost, even if the next lea
   gossip.delete('c');
   state.isLeading = false;
   const next = observer();
-  next.lost.receive(1, lost.down.record, true);
+  next.lost.down.merge(lost.down.record, true);
   next.state.isLeading = true;
   next.lost.poll();
   drop('c');
@@ -134,7 +120,7 @@ test('a replacement may join before gossip has noticed the crash, and the next l
   join('d');
   report('c', 'failed');
   const next = observer();
-  next.lost.receive(1, lost.down.record, true);
+  next.lost.down.merge(lost.down.record, true);
   state.isLeading = false;
   next.state.isLeading = true;
   drop('c');
@@ -181,11 +167,11 @@ test('a leader that has started after the loss learns it from a follower, and re
   state.isLeading = false;
   const next = observer();
   next.state.isLeading = true;
-  next.lost.receive(2, lost.down.record, false);
+  next.lost.down.merge(lost.down.record, false);
   assert.deepEqual(next.lost.list(), ['c']);
   join('d');
-  next.lost.receive(2, lost.down.record, false);
-  lost.receive(1, next.lost.down.record, true);
+  next.lost.down.merge(lost.down.record, false);
+  lost.down.merge(next.lost.down.record, true);
   assert.deepEqual([lost.list(), next.lost.list()], [[], []]);
 });
 
@@ -201,44 +187,6 @@ test('a lost node expires only in a cluster whose size varies', () => {
   lost.poll();
   assert.deepEqual(lost.list(), ['b']);
   clock.pass(elasticReportMs);
-  lost.poll();
-  assert.deepEqual([lost.list(), state.announced], [[], undefined]);
-});
-
-test('a follower of an earlier version adopts what that leader announces', () => {
-  const { gossip, lost, state, remove } = cluster();
-  remove('c');
-  state.isLeading = false;
-  lost.receive(1, undefined, true);
-  gossip.set('a', { ...gossip.get('a')!, lostNodes: ['x'] });
-  lost.poll();
-  assert.deepEqual(lost.list(), ['x']);
-});
-
-test('a leader adopts what a follower of an earlier version announces, but only once', () => {
-  const { gossip, lost } = cluster();
-  gossip.set('b', { ...gossip.get('b')!, lostNodes: ['x'] });
-  lost.receive(2, undefined, false);
-  lost.poll();
-  assert.deepEqual(lost.list(), ['x']);
-  lost.forget('x');
-  lost.receive(2, undefined, false);
-  lost.poll();
-  assert.deepEqual(lost.list(), []);
-});
-
-test('during an upgrade, a member that a new leader has never seen is lost only if an earlier version announces it', () => {
-  const { gossip, lost, join, drop } = cluster();
-  join('d');
-  lost.receive(2, undefined, false);
-  for (const name of 'cd') gossip.delete(name);
-  lost.poll();
-  for (const name of 'cd') drop(name);
-  assert.deepEqual(lost.list(), []);
-  gossip.set('b', { ...gossip.get('b')!, lostNodes: ['d'] });
-  lost.poll();
-  assert.deepEqual(lost.list(), ['d']);
-  lost.forget('d');
   lost.poll();
   assert.deepEqual(lost.list(), []);
 });
@@ -269,7 +217,7 @@ test('the list survives a restart and a full disk, and a damaged or foreign file
 
 test('the nodes of another cluster or of none do not count, although they share the gossip pool', () => {
   const pool = ['ours', 'theirs', undefined].map((cluster, at) => {
-    const tags: PoolMember['tags'] = new Map(Object.entries(encodeTags({ raftId: at + 1, cluster, lostNodes: ['x'] })));
+    const tags: PoolMember['tags'] = new Map(Object.entries(encodeTags({ raftId: at + 1, cluster })));
     return { name: `node${at + 1}`, status: 'alive', tags } as PoolMember;
   });
   assert.deepEqual(nodesOf('ours', pool), [{ name: 'node1', status: 'alive', raftId: 1, lostNodes: ['x'] }]);
@@ -280,7 +228,7 @@ test('a follower changes nothing in the list', () => {
   const { lost, observer, join, remove } = cluster();
   const follower = observer().lost;
   remove('c');
-  follower.receive(1, lost.down.record, true);
+  follower.down.merge(lost.down.record, true);
   const { record } = follower.down;
   join('d');
   remove('b');
@@ -294,24 +242,6 @@ test('a node that is already replaced does not use up the next new member', () =
   remove('b');
   join('e');
   drop('c');
-  assert.deepEqual(lost.list(), []);
-});
-
-test('a leader that has been upgraded is no longer read through gossip', () => {
-  const { lost, observer, remove } = cluster();
-  const follower = observer().lost;
-  follower.receive(1, undefined, true);
-  remove('c');
-  follower.receive(1, lost.down.record, true);
-  follower.poll();
-  assert.deepEqual(follower.list(), ['c']);
-});
-
-test('the outdated tag of a failed member of an earlier version is ignored', () => {
-  const { gossip, lost } = cluster();
-  gossip.set('b', { ...gossip.get('b')!, status: 'failed', lostNodes: ['x'] });
-  lost.receive(2, undefined, false);
-  lost.poll();
   assert.deepEqual(lost.list(), []);
 });
 

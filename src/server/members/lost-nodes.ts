@@ -1,6 +1,6 @@
 import type { Clock } from '#base';
 import { announcementOf, type PoolMember } from './announcement.ts';
-import type { DownList, DownNode, DownRecord } from './down-list.ts';
+import type { DownList, DownNode } from './down-list.ts';
 
 /** How long gossip may take to report a crash after the node's connection has closed, in milliseconds. */
 const detectionMs = 30_000;
@@ -11,7 +11,6 @@ export interface GossipNode {
   readonly name: string;
   readonly status: string;
   readonly raftId: number;
-  readonly lostNodes?: readonly string[] | undefined;
 }
 
 /**
@@ -20,9 +19,9 @@ export interface GossipNode {
  */
 export function nodesOf(cluster: string | undefined, pool: readonly PoolMember[]): GossipNode[] {
   return pool.flatMap((member) => {
-    const { raftId, lostNodes, isTerminating, cluster: memberCluster = '' } = announcementOf(member);
+    const { raftId, isTerminating, cluster: memberCluster = '' } = announcementOf(member);
     const status = isTerminating ? 'left' : member.status;
-    return raftId && memberCluster === cluster ? { name: member.name, status, raftId, lostNodes } : [];
+    return raftId && memberCluster === cluster ? { name: member.name, status, raftId } : [];
   });
 }
 
@@ -32,15 +31,10 @@ export interface LostNodesOptions {
   readonly gossip: () => readonly GossipNode[];
   /** The names of the members in the Raft configuration. */
   readonly members: () => readonly string[];
-  /** The Raft ID of the leader, or 0. */
-  readonly leader: () => number;
   /** Whether this node is the leader and has applied the entries of all earlier terms. */
   readonly isLeading: () => boolean;
-  readonly isVoter: () => boolean;
   /** Whether the cluster may have shrunk on purpose, as it does when an autoscaler kills an instance. */
   readonly isElastic: () => boolean;
-  /** Publishes the lost nodes in gossip, where nodes before version 0.12.0 look for them. */
-  readonly announce: (names: readonly string[] | undefined) => void;
   readonly clock: Pick<Clock, 'monotonicMs'>;
 }
 
@@ -65,13 +59,6 @@ export class LostNodes {
   readonly #disconnectedAtMs = new Map<number, number>();
   /** When this node first saw each lost node as lost. */
   #lostAtMs = new Map<string, number>();
-  /**
-   * The Raft IDs of the members whose reports have no `DownRecord`, because they run an earlier version. The value is
-   * true once this node, as the leader, has copied the lost nodes from that member's gossip tag.
-   */
-  readonly #olderMembers = new Map<number, boolean>();
-  /** Members that this leader has never seen in gossip during an upgrade. See `#takeUnseen`. */
-  readonly #unseenNames = new Set<string>();
 
   constructor(options: LostNodesOptions) {
     this.#options = options;
@@ -88,22 +75,14 @@ export class LostNodes {
     return nodes.filter(({ name, isReplaced }) => !isReplaced && isMissing(name)).map(({ name }) => name);
   }
 
-  /** Takes the record from a member's health report. */
-  receive(from: number, record: DownRecord | undefined, isFromLeader: boolean): void {
-    if (record) this.down.merge(record, isFromLeader);
-    if (record) this.#olderMembers.delete(from);
-    else if (!this.#olderMembers.has(from)) this.#olderMembers.set(from, false);
-  }
-
   /** Stops reporting a node that an operator has removed. Call this on the leader. */
   forget(name: string): void {
     this.#markReplaced([name]);
     this.poll();
   }
 
-  /** Updates the list and announces it. Call this periodically, and after each gossip event. */
+  /** Updates the list. Call this periodically, and after each gossip event. */
   poll(): void {
-    const { isLeading, leader, isVoter, announce } = this.#options;
     const members = this.#options.members();
     if (members.length === 0) return;
     const gossip = this.#options.gossip();
@@ -113,22 +92,17 @@ export class LostNodes {
     const failedAfterRemoval = [...this.#removedAlive].filter((name) => statuses.get(name) === 'failed');
     for (const name of this.#removedAlive)
       if (statuses.get(name) !== 'alive' || members.includes(name)) this.#removedAlive.delete(name);
-    if (isLeading()) {
-      const failedMembers = members.filter((name) => statuses.get(name) === 'failed');
-      const unseen = this.#takeUnseen(members, gossip);
-      this.#add([...failedMembers, ...unseen, ...failedAfterRemoval, ...this.#takeOlderTags(gossip)]);
+    if (this.#options.isLeading()) {
+      // A member that gossip has never seen exited before this node started.
+      const failedMembers = members.filter((name) => (statuses.get(name) ?? 'failed') === 'failed');
+      this.#add([...failedMembers, ...failedAfterRemoval]);
       this.#addLeaving(members.filter((name) => statuses.get(name) === 'left'));
       this.#prune(members, gossip);
-    } else if (this.#olderMembers.has(leader())) {
-      const names = gossip.find(({ raftId }) => raftId === leader())?.lostNodes ?? [];
-      this.down.set(names.map((name) => ({ name, isReplaced: false })));
     }
     this.down.retrySave();
     const lost = this.list();
     const nowMs = this.#options.clock.monotonicMs();
     this.#lostAtMs = new Map(lost.map((name) => [name, this.#lostAtMs.get(name) ?? nowMs]));
-    // In a large cluster, a tag from every node would flood gossip.
-    announce(lost.length > 0 && isVoter() ? lost : undefined);
   }
 
   onConnect(id: number): void {
@@ -164,34 +138,8 @@ export class LostNodes {
     const earlierNames = gossip.map(({ name }) => name).filter((name) => this.#knownNames.has(name));
     this.#knownNames = new Set([...earlierNames, ...members]);
     this.#members = members;
-    for (const table of [this.#disconnectedAtMs, this.#olderMembers])
-      for (const id of table.keys()) if (!gossip.some(({ raftId }) => raftId === id)) table.delete(id);
-  }
-
-  /**
-   * Returns the members that count as failed although they exited before this node started. A leader of version 0.11.0
-   * does not list a member that is shutting down, so during an upgrade, another member must announce that it is lost.
-   */
-  #takeUnseen(members: readonly string[], gossip: readonly GossipNode[]): string[] {
-    const statuses = statusesOf(gossip);
-    const unseen = members.filter((name) => !statuses.has(name));
-    if (this.#olderMembers.size === 0) {
-      this.#unseenNames.clear();
-      return unseen;
-    }
-    for (const name of unseen) this.#unseenNames.add(name);
-    for (const name of this.#unseenNames) if (statuses.has(name)) this.#unseenNames.delete(name);
-    const announced = gossip.flatMap(({ status, lostNodes = [] }) => (status === 'alive' ? lostNodes : []));
-    return announced.filter((name) => this.#unseenNames.delete(name));
-  }
-
-  /** Returns the lost nodes that older members announce. Reads each tag only once, because it may lag behind the list. */
-  #takeOlderTags(gossip: readonly GossipNode[]): string[] {
-    const unread = gossip.filter(
-      ({ raftId, status }) => status === 'alive' && this.#olderMembers.get(raftId) === false,
-    );
-    for (const { raftId } of unread) this.#olderMembers.set(raftId, true);
-    return unread.flatMap(({ lostNodes = [] }) => lostNodes);
+    for (const id of this.#disconnectedAtMs.keys())
+      if (!gossip.some(({ raftId }) => raftId === id)) this.#disconnectedAtMs.delete(id);
   }
 
   /** Whether a node's connection has just closed, although gossip still reports it as alive. */

@@ -124,7 +124,6 @@ test('a cluster of the released version can be upgraded node by node under load,
         return (await node.status()).role === 'leader';
       });
       await redisLoad.progress();
-      for (const member of nodes) assert.equal((await member.status()).unencryptedPeers, undefined);
       const wire = new RespWire(first.rpcPort);
       assert.match(await wire.send('HPERSIST', 'hash', 'FIELDS', '1', 'n'), /:-1/);
       assert.match(await wire.send('CONFIG', 'SET', 'eviction', 'volatile'), /OK/);

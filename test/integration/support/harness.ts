@@ -54,7 +54,6 @@ export interface Status {
   readonly leader?: string;
   readonly isReady: boolean;
   readonly isDiskFull: boolean;
-  readonly unencryptedPeers?: string[];
   readonly appliedIndex: number;
   readonly revision: number;
   readonly entries: number;

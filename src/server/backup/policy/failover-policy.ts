@@ -132,21 +132,12 @@ export function untilUnresponsiveMs(facts: FailoverFacts): number {
   if (waitsForVolume(facts)) return Number.POSITIVE_INFINITY;
   // If the backup is empty, only a node that still has the data may take over.
   if (!last && !hasData(facts)) return Number.POSITIVE_INFINITY;
-  if (last && !isSilenceConclusive(facts)) return Number.POSITIVE_INFINITY;
   // A newcomer lets surviving members go first, because they may have writes that the backup lacks.
   const isNewcomer = !hasData(facts) && (!isStandby(state) || facts.isNewProcess);
   const mayHaveSurvivors = facts.seesWriter || (!facts.usesDiscovery && !isStandby(state));
   const shouldYield = (isNewcomer && mayHaveSurvivors) || facts.logRank === 'behind';
   const timeoutMs = (shouldYield ? yieldFactor : 1) * failoverTimeoutMs(facts);
   return Math.max(timeoutMs, waitsForNewerDisk(facts) ? newerDiskWaitMs : 0) - probe.unansweredMs;
-}
-
-/**
- * Whether a lack of heartbeats shows that the writer has stopped. An idle writer that runs dcache 0.4.0 sends no
- * heartbeats, and its records have no `takeoverMs`. Replacing such a writer normally requires an operator.
- */
-function isSilenceConclusive({ last, state, isPermitted }: FailoverFacts): boolean {
-  return last?.takeoverMs !== undefined || last?.isReleased === true || isPermitted || hasUnsavedTail(state);
 }
 
 /** Returns the failover timeout. The writer's lease is based on the writer's own timeout, which may be longer. */
@@ -160,7 +151,7 @@ function isUnreachable(facts: FailoverFacts): boolean {
   if (!last) return false;
   if (state.name === 'standby' && state.verdict?.kind === 'unreachable' && state.verdict.writer === last.cluster)
     return true;
-  const mayBeAlive = (probe.hasSeenHeartbeat && !isSuspect(facts)) || !isSilenceConclusive(facts);
+  const mayBeAlive = probe.hasSeenHeartbeat && !isSuspect(facts);
   if (state.name === 'member') return mayBeAlive && Math.min(probe.probedMs, leaderlessMs(facts)) >= joinMs;
   // The writer does not use discovery, so there is no address to join.
   if (!last.addresses && !facts.hasPeers) return true;
@@ -171,7 +162,7 @@ function isUnreachable(facts: FailoverFacts): boolean {
 
 /** Whether the writer has been silent for long enough that a failover is likely. */
 function isSuspect(facts: FailoverFacts): boolean {
-  return isSilenceConclusive(facts) && facts.probe.unansweredMs >= suspectFraction * failoverTimeoutMs(facts);
+  return facts.probe.unansweredMs >= suspectFraction * failoverTimeoutMs(facts);
 }
 
 /** Returns how long this member has had no leader, or -1 if it has a leader or is not a member. */
