@@ -206,7 +206,7 @@ export const backupBugs = [
     episode: 'replaced while frozen',
     story: 'a writer that was replaced during a suspension serves on',
     file: 'server/backup/lease/lease-clock.ts',
-    edits: [['jumpMs > noiseMs', 'false']],
+    edits: [['super(clock, noiseMs)', 'super(clock, Infinity)']],
   },
   {
     name: 'ignores-throttling',

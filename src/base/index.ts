@@ -114,12 +114,22 @@ export {
   BatchDelay,
   BatchSizeEstimate,
 } from './time/batch-delay.ts';
-export { type Clock, callAt, inTime, pause, realClock, startSystemTimer, systemClock } from './time/clock.ts';
+export {
+  type Clock,
+  callAt,
+  inTime,
+  pause,
+  raceTimer,
+  realClock,
+  startSystemTimer,
+  systemClock,
+} from './time/clock.ts';
 export { Pulse } from './time/pulse.ts';
 export { realTimers } from './time/real-timers.ts';
 export { RecentWait } from './time/recent-wait.ts';
 export { timeoutScale } from './time/timeout-scale.ts';
 export { untilAborted } from './time/until-aborted.ts';
+export { WakingTime } from './time/waking-time.ts';
 export {
   type Collection,
   type CollectionDraft,

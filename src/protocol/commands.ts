@@ -198,6 +198,7 @@ export {
   requestOfResults,
   type StepOutcome,
 } from './resp/job-codec.ts';
+export { parseRedirection } from './resp/redirection.ts';
 export {
   noReply,
   nullArray,

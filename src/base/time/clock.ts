@@ -48,15 +48,15 @@ export function pause(
   });
 }
 
-/** Settles like `promise`, or rejects with `timeoutError()` if that takes longer than `ms`. */
-export function inTime<Value>(
+/** Settles like `promise`, or like `onTimeout` if that takes longer than `ms`. */
+export function raceTimer<Value>(
   clock: Pick<Clock, 'after'>,
   ms: number,
   promise: Promise<Value>,
-  timeoutError: () => Error,
+  onTimeout: () => Value | Promise<never>,
 ): Promise<Value> {
   return new Promise((resolve, reject) => {
-    const cancel = clock.after(ms, () => reject(timeoutError()));
+    const cancel = clock.after(ms, () => resolve(onTimeout()));
     promise.then(
       (value) => {
         cancel();
@@ -68,6 +68,16 @@ export function inTime<Value>(
       },
     );
   });
+}
+
+/** Settles like `promise`, or rejects with `timeoutError()` if that takes longer than `ms`. */
+export function inTime<Value>(
+  clock: Pick<Clock, 'after'>,
+  ms: number,
+  promise: Promise<Value>,
+  timeoutError: () => Error,
+): Promise<Value> {
+  return raceTimer(clock, ms, promise, () => Promise.reject(timeoutError()));
 }
 
 /**

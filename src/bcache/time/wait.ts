@@ -1,4 +1,4 @@
-import { type Clock, realTimers, startSystemTimer } from '#base';
+import { type Clock, raceTimer, realTimers, startSystemTimer } from '#base';
 import { isSystemClock } from './waking-clock.ts';
 
 /**
@@ -22,10 +22,7 @@ export function raceTimeout<T>(
   onTimeout: () => T | Promise<never>,
 ): Promise<T> {
   if (delayMs === Number.POSITIVE_INFINITY) return promise;
-  return new Promise((resolve, reject) => {
-    const cancel = startKeepAliveTimer(clock, delayMs, () => resolve(onTimeout()));
-    promise.then(resolve, reject).finally(cancel);
-  });
+  return raceTimer({ after: (ms, run) => startKeepAliveTimer(clock, ms, run) }, delayMs, promise, onTimeout);
 }
 
 /** Settles like `promise`, or resolves with undefined after `delayMs`. */

@@ -1,31 +1,19 @@
-import { type Clock, realClock, systemClock } from '#base';
+import { type Clock, realClock, systemClock, WakingTime } from '#base';
 import { clockStepMs } from '../core/record/cluster-time.ts';
 
-/**
- * A clock whose monotonic time also advances while the machine is suspended. Only the wall clock shows that time, so
- * each step forward of the wall clock counts as a suspension. Steps back are ignored. (docs/design/bcache.md#time)
- */
-export class WakingClock implements Clock {
+/** A clock whose monotonic time also advances while the machine is suspended. (docs/design/bcache.md#time) */
+export class WakingClock extends WakingTime implements Clock {
   readonly beat: Clock['beat'];
   readonly source: Clock;
-  /** The wall clock minus the monotonic one, at the last reading. */
-  #differenceMs: number;
-  /**
-   * The total time attributed to suspensions so far, which `monotonicMs()` updates and includes. Only the wall clock
-   * shows this time, so it may be a clock error.
-   */
-  suspendedMs = 0;
-  /** The wall clock at the last reading. */
-  lastWallMs = 0;
   /** How far the source has gone back, which happens when a test installs or removes fake timers. */
   #rewoundMs = 0;
   /** The last result of `monotonicMs`, without `#rewoundMs`. */
   #latestMs = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Clock) {
+    super(clock, clockStepMs);
     this.source = clock;
     this.beat = clock.beat;
-    this.#differenceMs = clock.wallMs() - clock.monotonicMs();
   }
 
   monotonicMs(): number {
@@ -43,19 +31,7 @@ export class WakingClock implements Clock {
 
   /** Reads the source and adds the suspensions. Updates `#rewoundMs` if the source has gone back. */
   #read(): number {
-    let nowMs = this.source.monotonicMs();
-    this.lastWallMs = this.source.wallMs();
-    let differenceMs = this.lastWallMs - nowMs;
-    if (differenceMs - this.#differenceMs > clockStepMs) {
-      // Read both clocks again, in case the process merely paused between the two readings.
-      nowMs = this.source.monotonicMs();
-      this.lastWallMs = this.source.wallMs();
-      differenceMs = this.lastWallMs - nowMs;
-      const stepMs = Math.round(differenceMs - this.#differenceMs);
-      if (stepMs > clockStepMs) this.suspendedMs += stepMs;
-    }
-    this.#differenceMs = differenceMs;
-    nowMs += this.suspendedMs;
+    const nowMs = this.nowMs();
     if (nowMs < this.#latestMs) {
       this.#rewoundMs += Math.ceil(this.#latestMs - nowMs);
       this.#latestMs = nowMs;

@@ -1,5 +1,5 @@
 import { isIP } from 'node:net';
-import { type RequestArguments, ServerError, type ServerReply, slotCount, slotOf } from '#protocol';
+import { parseRedirection, type RequestArguments, ServerError, type ServerReply, slotCount, slotOf } from '#protocol';
 import { ClientError } from '../../errors/errors.ts';
 import { splitAddress } from '../../options/address.ts';
 import { addressInSlots, addressOf, parsePrimaries } from '../../redis/source-cluster.ts';
@@ -132,16 +132,16 @@ export class Shards {
   #applyRedirect({ positions, address: from }: Route, replies: readonly ServerReply[]): Route | undefined {
     for (const at of positions) {
       const reply = replies[at];
-      const match = reply instanceof ServerError && /^(MOVED|ASK) (\d+) (.*):(\d+)$/.exec(reply.message);
-      if (!match) continue;
+      const redirection = reply instanceof ServerError && parseRedirection(reply.message);
+      if (!redirection) continue;
       if (this.#slotOwners.length === 0)
         throw new ClientError(
           'unsupported',
           `${from} is one of several shards, but did not list the others; allow CLUSTER SLOTS for this user`,
         );
-      const [, kind, slot, host, port] = match;
-      const address = addressOf(host!, port!, from);
-      if (kind === 'MOVED') this.#slotOwners[Number(slot)] = address;
+      const { kind, slot, host, port } = redirection;
+      const address = addressOf(host, `${port}`, from);
+      if (kind === 'MOVED') this.#slotOwners[slot] = address;
       return { positions, address, needsAsking: kind === 'ASK' };
     }
     return undefined;

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { type RequestArguments, ServerError, type ServerReply } from '#protocol';
+import { parseRedirection, type RequestArguments, ServerError, type ServerReply } from '#protocol';
 import { ClientError } from '../../errors/errors.ts';
 import { addressOf, describeUnreadKeys, parsePrimaries } from '../../redis/source-cluster.ts';
 import {
@@ -236,7 +236,7 @@ export class Source {
     this.primaries = await this.#fetchAgreedPrimaries(seed);
     // Probe with an arbitrary key. A redirect also proves that the server knows the command.
     const [time] = await this.send(seed, 0, [['PEXPIRETIME', 'dcache-import']]);
-    this.#supportsExpireTime = !(time instanceof ServerError) || /^(MOVED|ASK) /.test(time.message);
+    this.#supportsExpireTime = !(time instanceof ServerError) || parseRedirection(time.message) !== undefined;
     await this.#measureClocks();
   }
 
@@ -342,7 +342,8 @@ export class Source {
       if (error && /unknown command|to run the/.test(error.message))
         throw rejectionError(address, names.join(' or '), error);
       // Reduce "MOVED slot host:port" to "MOVED host port", which groups the keys by server instead of by slot.
-      const redirection = error && /^(MOVED|ASK) \d+ (.*):(\d+)$/.exec(error.message)?.slice(1).join(' ');
+      const target = error && parseRedirection(error.message);
+      const redirection = target && `${target.kind} ${target.host} ${target.port}`;
       // If a recheck is redirected, this server is not importing the slot, so the key really is missing.
       if (redirection && attempt.reason === 'recheck')
         results.push({ database, key, shiftMs, expiresAtMs: 0, payload: null });

@@ -1,5 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import type { Clock, Logger } from '#base';
+import { parseRedirection } from '#protocol/commands';
 import type { EngineAddress } from '../../settings/engine-address.ts';
 import type { ConnectionOptions, EngineTls, LaneKind } from './connection.ts';
 import { EngineDiscovery } from './discovery.ts';
@@ -97,16 +98,18 @@ export class EngineClient {
       const error = replies.find((reply) => reply instanceof EngineError);
       if (!error) return replies;
       if (isScriptsOwnError(request, error, discovery.isCluster)) throw new ScriptError(error.message);
-      // A redirection has the form `MOVED <slot> <host>:<port>`. MOVED is permanent, and ASK applies to one request.
-      const [, kind, host, port] = /^(MOVED|ASK) \d+ (.*):(\d+)$/.exec(error.message) ?? [];
+      const redirection = parseRedirection(error.message);
       if (error.message.startsWith('READONLY ') && !discovery.isCluster) discovery.retire(node);
       if (/^(MOVED|READONLY|CLUSTERDOWN|MASTERDOWN)\b/.test(error.message)) discovery.discover();
-      if (kind === undefined || redirections === maxRedirections || (pinnedNode && !isScript(request))) throw error;
-      const target = await discovery.findRedirectionTarget(resolveReportedAddress(host!, Number(port), node), node);
+      if (!redirection || redirections === maxRedirections || (pinnedNode && !isScript(request))) throw error;
+      const target = await discovery.findRedirectionTarget(
+        resolveReportedAddress(redirection.host, redirection.port, node),
+        node,
+      );
       if (!target && isScript(request)) throw new ScriptError(error.message);
       if (!target || pinnedNode) throw error;
       node = target;
-      isAsking = kind === 'ASK';
+      isAsking = redirection.kind === 'ASK';
     }
   }
 

@@ -1,4 +1,5 @@
 import { fromLatin1 } from '#base';
+import { parseRedirection } from '#protocol/commands';
 import { slotOf } from '#redis';
 import { type EngineArguments, EngineError } from './reply.ts';
 
@@ -34,7 +35,7 @@ export function isScript({ commands }: Request): boolean {
 export function isScriptsOwnError(request: Request, { message }: EngineError, isCluster: boolean): boolean {
   if (!isScript(request)) return false;
   const { key } = request;
-  const [, slot] = /^(?:MOVED|ASK) (\d+) \S*:\d+$/.exec(message) ?? [];
-  if (slot !== undefined) return !(isCluster && key && Number(slot) === slotOf(key));
+  const redirection = parseRedirection(message);
+  if (redirection) return !(isCluster && key && redirection.slot === slotOf(key));
   return !rejections.some((pattern) => pattern.test(message));
 }
