@@ -7,7 +7,6 @@ import {
   type WatchedNews,
   type WatchFilter,
 } from '#protocol';
-import { abortOn } from '../connection/abort-on.ts';
 import { AttemptError } from '../connection/link.ts';
 import type { ServerLink, Servers } from '../connection/servers.ts';
 import { ClientError, type ClientErrorCode } from '../errors/errors.ts';
@@ -167,8 +166,8 @@ async function* watchServer(
   clock: Clock,
 ): AsyncGenerator<WatchedNews, void, undefined> {
   const silence = new AbortController();
-  const stopListening = abortOn(silence, signal, link.moving);
-  const responses = link.download(cacheServiceV1.watch, v1WatchRequest(filter, position), silence.signal);
+  const ending = AbortSignal.any([silence.signal, signal, link.moving].filter((one) => one !== undefined));
+  const responses = link.download(cacheServiceV1.watch, v1WatchRequest(filter, position), ending);
   try {
     for (;;) {
       // The timer runs only while waiting for the server, and not while the caller processes a change.
@@ -187,7 +186,6 @@ async function* watchServer(
       yield fromV1WatchResponse(next.value);
     }
   } finally {
-    stopListening();
     await responses.return(undefined);
   }
 }

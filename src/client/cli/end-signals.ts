@@ -1,6 +1,7 @@
-/** The termination signals and their numbers. */
-const signalNumbers = { SIGINT: 2, SIGTERM: 15 } as const;
-type SignalName = keyof typeof signalNumbers;
+import { convertProcessSignalToExitCode } from 'node:util';
+
+const signalNames = ['SIGINT', 'SIGTERM'] as const;
+type SignalName = (typeof signalNames)[number];
 
 /**
  * Converts the first SIGINT or SIGTERM to an abort, so that the operation in progress can clean up. A second signal
@@ -12,9 +13,7 @@ export class TerminationSignals {
   #received: SignalName | undefined;
 
   constructor() {
-    this.#listeners = (Object.keys(signalNumbers) as SignalName[]).map(
-      (name) => [name, () => this.#onSignal(name)] as const,
-    );
+    this.#listeners = signalNames.map((name) => [name, () => this.#onSignal(name)] as const);
     for (const [name, listener] of this.#listeners) process.on(name, listener);
   }
 
@@ -24,7 +23,7 @@ export class TerminationSignals {
 
   /** The received signal, with the exit code that shells use for it. Undefined if there was none. */
   get received(): { readonly name: SignalName; readonly exitCode: number } | undefined {
-    return this.#received && { name: this.#received, exitCode: 128 + signalNumbers[this.#received] };
+    return this.#received && { name: this.#received, exitCode: convertProcessSignalToExitCode(this.#received) };
   }
 
   [Symbol.dispose](): void {

@@ -8,7 +8,6 @@ import {
   v1GetNearRequest,
   v1NearRequest,
 } from '#protocol';
-import { abortOn } from '../connection/abort-on.ts';
 import type { CallLimit } from '../connection/call-limit.ts';
 import type { Servers } from '../connection/servers.ts';
 import { sessionExpired } from '../connection/session.ts';
@@ -42,10 +41,10 @@ export class NearLease {
   async follow(near: NearCache, signal: AbortSignal): Promise<void> {
     const leader = await this.#servers.reachLeader({ signal });
     const silence = new AbortController();
-    const stopListening = abortOn(silence, signal, leader.moving);
+    const ending = AbortSignal.any([silence.signal, signal, leader.moving].filter((one) => one !== undefined));
     let stopTimer = (): void => {};
     try {
-      await leader.duplexStream(cacheServiceV1.near, silence.signal, (send) => {
+      await leader.duplexStream(cacheServiceV1.near, ending, (send) => {
         const requests = new LeaseRequests(near, (ask, forgotten) => send(v1NearRequest({ ask, forgotten })));
         stopTimer = this.#clock.every(requestIntervalMs, () => {
           if (!requests.requestLease()) silence.abort(new Error('the server stopped responding'));
@@ -58,7 +57,6 @@ export class NearLease {
         };
       });
     } finally {
-      stopListening();
       stopTimer();
       this.#cacheId = 0;
     }

@@ -111,13 +111,9 @@ function monitorLock(
 }
 
 async function createFile(path: string, text: string): Promise<void> {
-  const file = await open(path, 'wx', 0o600);
-  try {
-    await file.writeFile(text);
-    await inheritOwnership(path);
-  } finally {
-    await file.close();
-  }
+  await using file = await open(path, 'wx', 0o600);
+  await file.writeFile(text);
+  await inheritOwnership(path);
 }
 
 /** Creates a hard link. Returns false if `to` already exists. */
