@@ -204,34 +204,31 @@ const asCommonJs = {
   outExtension: { '.js': '.cjs' },
   define: { 'import.meta.url': '__url' },
   banner: { js: "const __url=require('node:url').pathToFileURL(__filename).href;" },
-  // All files share one class `Client` and one `CacheError`, so that `instanceof` works.
-  plugins: [moved, versions, threadFromText, { name: 'parts once', setup: partsOnce }],
 };
-await build({ ...asCommonJs, entryPoints: { server: serverFile, ...parts } });
-await build({ ...asCommonJs, ...testing });
+const adapters = Object.fromEntries(Object.entries(parts).filter(([name]) => name.startsWith('bcache-')));
+const others = Object.fromEntries(Object.entries(parts).filter(([name]) => !(name in adapters)));
 
-/**
- * In CommonJS, the index imports the server, the client and bcache from their own files instead of including copies.
- * The adapters of bcache do the same, so that `instanceof` works for a cache and its errors.
- */
-function partsOnce({ onResolve, onLoad }) {
-  const files = { '#server': './server-on-demand.cjs', '#client': './client.cjs', '#bcache': './bcache.cjs' };
-  const adapters = dirname(libraries['bcache-keyv']);
-  onResolve({ filter: /^\.\.\/(cache|errors|api\/namespace|rate-limit\/counters)\.ts$/ }, ({ importer }) =>
-    dirname(importer) === adapters ? { path: files['#bcache'], external: true } : undefined,
-  );
-  // bcache exports only this class of #base. An adapter gets its own copy of the other exports that it uses.
-  onResolve({ filter: /^#base$/ }, ({ path, importer }) =>
-    dirname(importer) === adapters ? { path, namespace: 'adapter' } : undefined,
-  );
-  onLoad({ filter: /./, namespace: 'adapter' }, () => ({
-    contents: "export * from '#base'; export { ArgumentError } from '#bcache';",
-    resolveDir: adapters,
-  }));
-  onResolve({ filter: /^#bcache$/, namespace: 'adapter' }, () => ({ path: files['#bcache'], external: true }));
-  onResolve({ filter: /^#(server|client|bcache)$/ }, ({ path, importer }) =>
-    importer === libraries.index ? { path: files[path], external: true } : undefined,
-  );
+// Files load public classes from each other instead of including copies, so that `instanceof` works.
+const indexParts = { '#server': './server-on-demand.cjs', '#client': './client.cjs', '#bcache': './bcache.cjs' };
+await buildCommonJs({ entryPoints: { server: serverFile, ...others } }, ({ path, importer }) =>
+  importer === libraries.index ? indexParts[path] : undefined,
+);
+const publicClasses = /^\.[./]*\/(cache|errors|api\/namespace|rate-limit\/counters|(settings\/)?argument-error)\.ts$/;
+await buildCommonJs({ entryPoints: adapters }, ({ path }) => (publicClasses.test(path) ? './bcache.cjs' : undefined));
+await buildCommonJs(testing, () => undefined);
+
+/** `fileOf` returns the bundle that replaces an import, if any. */
+function buildCommonJs(options, fileOf) {
+  const setup = ({ onResolve }) =>
+    onResolve({ filter: /^[#.]/ }, (request) => {
+      const path = fileOf(request);
+      return path && { path, external: true };
+    });
+  return build({
+    ...asCommonJs,
+    ...options,
+    plugins: [moved, versions, threadFromText, { name: 'parts once', setup }],
+  });
 }
 
 /** The index loads the server only when a program uses it, because most programs need only the client or the cache. */

@@ -81,7 +81,8 @@ export { QueueMap, QueueSet } from './queue-map.ts';
 export { type Random, SeededRandom, systemRandom } from './random.ts';
 export { redactKey } from './redact-key.ts';
 export { type Address, formatAddress, isLoopback, isUnspecified, parseAddress } from './settings/address.ts';
-export { ArgumentError, checkKnownOptions, type Known, show } from './settings/argument.ts';
+export { checkKnownOptions, type Known, show } from './settings/argument.ts';
+export { ArgumentError } from './settings/argument-error.ts';
 export {
   durationMs,
   looksLikeSeconds,

@@ -13,7 +13,11 @@ test('no CommonJS adapter has its own copy of a class of bcache, which would bre
   const classesIn = (name: string) => readFileSync(join(lib, name), 'utf8').match(definition);
   assert.ok(classesIn('bcache.cjs')?.includes('Namespace = class'));
   for (const name of readdirSync(lib).filter((file) => /^bcache-.*\.cjs$/.test(file)))
-    assert.equal(classesIn(name), null, `${name} has ${classesIn(name)}: update partsOnce in scripts/build/bundle.mjs`);
+    assert.equal(
+      classesIn(name),
+      null,
+      `${name} has ${classesIn(name)}: update publicClasses in scripts/build/bundle.mjs`,
+    );
 });
 
 test('a CommonJS adapter rejects an invalid argument with the ArgumentError of bcache', () => {

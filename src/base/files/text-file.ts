@@ -6,7 +6,7 @@
 import { isUtf8 } from 'node:buffer';
 import { closeSync, openSync, readSync } from 'node:fs';
 import { secretText, tokenMistake } from '../index.ts';
-import { ArgumentError } from '../settings/argument.ts';
+import { ArgumentError } from '../settings/argument-error.ts';
 import { fileRemedy } from '../settings/start-error.ts';
 
 const chunkBytes = 65_536;

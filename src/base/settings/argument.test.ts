@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ArgumentError, checkKnownOptions, show } from './argument.ts';
+import { checkKnownOptions, show } from './argument.ts';
+import { ArgumentError } from './argument-error.ts';
 
 test('any value is shown in one short line', () => {
   const odd = { toString: () => assert.fail('it is not asked') };

@@ -1,12 +1,5 @@
+import { ArgumentError } from './argument-error.ts';
 import { withoutSecrets } from './secret-text.ts';
-
-/**
- * Thrown when you pass an invalid key, value or option. The message gives the argument's name, the value received and
- * the accepted values. The operation had no effect.
- */
-export class ArgumentError extends TypeError {
-  readonly code = 'bad-argument';
-}
 
 /** The names of all members of an interface. The compiler checks that none is missing. */
 export type Known<T> = Readonly<Record<keyof T, true>>;

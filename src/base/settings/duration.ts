@@ -1,4 +1,5 @@
-import { ArgumentError, show } from './argument.ts';
+import { show } from './argument.ts';
+import { ArgumentError } from './argument-error.ts';
 
 const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5, w: 6048e5 };
 /** Accepted names of the units. */
