@@ -437,7 +437,7 @@ export const failoverBugs = [
     episode: 'one fault',
     case: { size: '2', role: 'leader', fault: 'isolation', sequel: 'none', work: 'large value' },
     file: 'raft/loop/busy.ts',
-    edits: [['(isStart || sequence !== 0)', 'isStart']],
+    edits: [['sequence !== 0', 'isStart']],
   },
   {
     name: 'counts-a-change-twice',

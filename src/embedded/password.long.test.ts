@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
 import { mkdirSync, readdirSync, readFileSync, readlinkSync, statSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
@@ -7,7 +6,7 @@ import { type TestContext, test } from 'node:test';
 import { Redis } from 'ioredis';
 import { silentLogger } from '#base';
 import { Server } from '#server';
-import { freePort, temporaryDirectory, until } from '#testing';
+import { temporaryDirectory, until } from '#testing';
 import type { EmbeddedOptions, EmbeddedRedis } from './options.ts';
 import { claimPassword, generatePassword } from './password-file.ts';
 import { embedRedis } from './test/embedded.ts';
