@@ -62,6 +62,8 @@ export function encodeRejection(error: string): Uint8Array {
 /**
  * Collects received bytes until the message is complete. Peers do not close their direction of the stream, so the end
  * must be detected from the bytes. `maxBytes` limits the collected size.
+ *
+ * bcache 0.13.0 also sends the label before a response, so both forms are accepted.
  */
 export class StreamReader {
   readonly #options: PacketOptions;
@@ -103,7 +105,8 @@ export class StreamReader {
     const { keyring, label } = this.#options;
     const received = this.#buffer.subarray(0, this.#length);
     if (received.length === 0) return undefined;
-    const bytes = this.#direction === 'response' ? received : this.#stripLabel(received);
+    const isUnlabeledResponse = this.#direction === 'response' && received[0] !== MessageType.label;
+    const bytes = isUnlabeledResponse ? received : this.#stripLabel(received);
     if (bytes === undefined) return undefined;
     if (bytes[0] === MessageType.encrypt) {
       if (keyring === undefined)
