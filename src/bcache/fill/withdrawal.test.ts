@@ -161,3 +161,26 @@ test("in invalidate mode, a flush is confirmed after a read of a peer's fill fro
   assert.equal(await w.async.get('k'), 'row');
   assert.equal(await caches[1]!.flush({ peers: true }), true);
 });
+
+test('in invalidate mode, a withdrawal spares the value of a peer, but hides the stored fill from it', async (context) => {
+  const store = new MapStore();
+  const { caches, clocks, w, t, hold, beginFill, release } = await startPool(context, 'invalidate', { store });
+  await t.getOrSet('k', () => 'own');
+  await caches[2]!.flush();
+  store.data.clear();
+  clocks.w.stand(10);
+  const endFill = await beginFill();
+  hold('wt');
+  w.delete('k');
+  await turn(10);
+  await endFill();
+  const withFill = [...store.data];
+  await release('wf');
+  await caches[0]!.flush();
+  await release('ft');
+  assert.equal(t.get('k'), 'own');
+  await release('wt');
+  // The store is still as it was before the withdrawal.
+  for (const [key, text] of withFill) store.data.set(key, text);
+  assert.equal(await t.async.get('k'), undefined);
+});

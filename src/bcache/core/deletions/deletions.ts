@@ -152,8 +152,10 @@ export class Deletions {
     return tombstone === undefined ? hashed : higherFloor(hashed, floorOf(tombstone));
   }
 
-  /** Records the deletion of a single key. */
+  /** Records the deletion of a single key, unless a newer one is known. */
   delete(space: Space, change: Change): void {
+    const previousTombstone = space.tombstones.get(change.key);
+    if (previousTombstone !== undefined && !beats(change, previousTombstone)) return;
     this.#add(space.tombstones, change.key, this.#createTombstone(change, isWithdrawal(change)));
   }
 

@@ -49,14 +49,17 @@ export function withdrawRenewal(context: ReplicatorContext, record: Change): boo
 }
 
 /**
- * Whether a record withdraws a fill that has never replaced this node's value, which must therefore stay. That is
- * possible only in `invalidate` mode, where fills are not replicated.
+ * Handles the withdrawal of a fill that has never replaced this node's value, and returns whether the record is one.
+ * That is possible only in `invalidate` mode, where fills are not replicated. The value stays, but the node needs the
+ * tombstone, because the second tier may still have the fill.
  */
-export function isUnrelatedWithdrawal(store: LocalStore, record: Change): boolean {
+export function noteUnrelatedWithdrawal(store: LocalStore, record: Change): boolean {
   if (!isWithdrawal(record)) return false;
   const space = store.space(record.space);
   const slot = space.mode === 'invalidate' ? space.index.find(record.key) : -1;
-  return slot >= 0 && store.entries.originAt(slot) !== record.origin;
+  const isUnrelated = slot >= 0 && store.entries.originAt(slot) !== record.origin;
+  if (isUnrelated) store.deletions.delete(space, record);
+  return isUnrelated;
 }
 
 function withdraw(context: ReplicatorContext, space: Space, key: string, stamp: number): void {
