@@ -73,3 +73,11 @@ test('the bus leaves a discovered cluster node once the client has listed it and
   nodes = [node('b')];
   assert.equal(mayHaveMoved(), true);
 });
+
+test("the bus limits the wait for a Sentinel, unless the application's client does", async () => {
+  for (const sentinelCommandTimeout of [undefined, 5_000]) {
+    const client = { on() {}, options: { sentinels: [{ host: 's' }], sentinelCommandTimeout } };
+    const { overrides } = await locatorOf(client as never)(0, signal);
+    assert.partialDeepStrictEqual(overrides, { sentinelCommandTimeout: sentinelCommandTimeout ?? 1_000 });
+  }
+});

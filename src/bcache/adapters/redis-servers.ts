@@ -27,7 +27,7 @@ interface Address {
 }
 
 interface IoredisSentinel {
-  readonly options?: { readonly sentinels?: readonly Address[] | null };
+  readonly options?: { readonly sentinels?: readonly Address[] | null; readonly sentinelCommandTimeout?: number };
   /** Also lists the Sentinels that the client has discovered. */
   readonly connector?: { readonly sentinelIterator?: { readonly sentinels?: readonly Address[] } };
 }
@@ -84,12 +84,20 @@ function watchReconnects(client: Client & { readonly status?: string; readonly i
   return reconnects;
 }
 
-/** ioredis asks the Sentinels in order, and waits a long time for a silent one. So each attempt starts with the next. */
+/** How long to wait for a Sentinel's reply, unless the application's client has its own limit. */
+const sentinelTimeoutMs = 1_000;
+
+/** ioredis asks the Sentinels in order, and a silent one delays that. So each attempt starts with the next. */
 function sentinelOverrides({ options, connector }: IoredisSentinel, failures: number): object {
   if (!options?.sentinels) return {};
   const sentinels = connector?.sentinelIterator?.sentinels ?? options.sentinels;
   const first = failures % sentinels.length;
-  return { sentinels: [...sentinels.slice(first), ...sentinels.slice(0, first)], role: 'master' };
+  const { sentinelCommandTimeout = sentinelTimeoutMs } = options;
+  return {
+    sentinels: [...sentinels.slice(first), ...sentinels.slice(0, first)],
+    role: 'master',
+    sentinelCommandTimeout,
+  };
 }
 
 async function locatePrimary(sentinel: NodeRedisSentinel): Promise<Server> {
