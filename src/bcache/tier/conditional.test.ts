@@ -192,3 +192,18 @@ test('a Keyv instance with hooks gets plain writes, so that the hooks see them',
   keyv6.onHook('before:set', () => {});
   for (const keyv of [keyv5, keyv6]) assert.equal(swapperOf(keyv, Date.now), undefined);
 });
+
+test("reading another node's marks does not move the cluster time ahead", async () => {
+  const { a, b, clock, start } = await strangers(new SwapStore());
+  a.invalidateTags('first');
+  clock.stand(100);
+  b.invalidateTags('second');
+  await b.flush();
+  await a.flush();
+  await a.set('k', 'old').close();
+  clock.stand(10);
+  await b.set('k', 'new').close();
+  const restarted = await start();
+  assert.equal(await restarted.async.get('k'), 'new');
+  await restarted.close();
+});

@@ -84,8 +84,11 @@ export class SavedMarks {
   }
 
   #merge(text: unknown): void {
+    if (typeof text !== 'string') return;
+    // With an outdated time, a recent mark would look like a clock that is ahead, and move the cluster time forward.
+    this.#host.advance();
     // The next write must be newer than these deletions.
-    if (typeof text === 'string') this.#host.replica.replicator.observe(this.marks.merge(text));
+    this.#host.replica.replicator.observe(this.marks.merge(text));
   }
 
   readonly #saveOnce = singleFlight(async (): Promise<boolean> => {

@@ -208,8 +208,12 @@ export class StoreWriter {
     // A counter also fails if the marks cannot be read, which is no reason to give up its stored parts.
     if (holdsCounter(write.change) && !(cause instanceof WriteError)) return false;
     const isValue = write.change.kind === ChangeKind.set;
-    const hasRecord = isValue && (await this.#attempt([{ ...write, change: deletionOf(write.change) }])) === undefined;
-    if (!hasRecord && (await Promise.allSettled([store.delete(write.storeKey)]))[0].status === 'rejected') return false;
+    const recordError = isValue ? await this.#attempt([{ ...write, change: deletionOf(write.change) }]) : cause;
+    if (recordError !== undefined) {
+      if (!(await this.#isRejection(recordError))) return false;
+      const [{ status }] = await Promise.allSettled([store.delete(write.storeKey)]);
+      if (status === 'rejected') return false;
+    }
     if (isValue) onRejected(write.change, cause);
     return true;
   }

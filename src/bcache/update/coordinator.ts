@@ -277,6 +277,7 @@ export class Coordinator {
     const { tier } = this.#options;
     if (tier !== undefined && store.entries.findFresh(space, key) < 0) await tier.written(spaceName, key);
     if (!this.#locks.isHeldBy(spaceName, key, peer, id)) return;
+    this.#host.advance();
     replicator.observe(knownStamp);
     if (!this.#activeUpdates.has(idOf(peer, id)))
       this.#activeUpdates.set(idOf(peer, id), this.#host.replica.beginFill(space, key));
