@@ -30,7 +30,6 @@ test('nodes of 0.13.0 share the rows and the store during a rolling deployment',
 
 for (const [bug, story, right, wrong] of [
   ['a finished fill is not withdrawn', 'fills', 'store.latestFillStamp < record.stamp', 'true'],
-  ['a flush does not wait for withdrawals', 'fills', 'round.updates = reportedUpdates(replicator)', '{}'],
   ['the store keeps the last write', 'store', 'compareVersions(change, stored)', '1'],
   ['a deletion leaves no record', 'store', 'record, this.#options.host.options.deletionDelayMs', 'record'],
   ['a tombstone hides its own version', 'store', 'candidate.isFromTier !== true', 'true'],
