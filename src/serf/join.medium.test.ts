@@ -167,7 +167,6 @@ test('a search reports why an address was not joined', async (t) => {
     });
   assert.equal(await reasonAt('127.0.0.1:1'), 'not-listening');
   assert.equal(await reasonAt((await start('two', { keyring: [Buffer.alloc(16).toString('base64')] })).address), 'key');
-  assert.equal(await reasonAt((await start('three', { label: 'other', labelsAnswers: true })).address), 'label');
   assert.equal(await reasonAt((await start('four', { label: 'other' })).address), 'label');
   for (const reason of ['closed', 'no-answer']) {
     const other = createServer((socket) =>

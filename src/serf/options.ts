@@ -65,11 +65,6 @@ export interface SerfOptions extends Partial<Timing> {
   readonly poolRule?: PoolRule;
   /** Members ignore messages with a different label (memberlist 0.3 and later). At most 255 bytes. Default none. */
   readonly label?: string;
-  /**
-   * Also adds the label to responses on a stream. Releases of this package that predate this option require the label,
-   * whereas memberlist agents reject it. Default false.
-   */
-  readonly labelsAnswers?: boolean;
   /** Compresses messages that become shorter. Default true. */
   readonly compress?: boolean;
   /** Another protocol that shares the TCP port. Default none. */
@@ -101,7 +96,6 @@ export interface ResolvedOptions {
   readonly startOf: (tags: ReadonlyMap<string, string>) => number | undefined;
   readonly poolRule: PoolRule | undefined;
   readonly label: Uint8Array;
-  readonly labelsAnswers: boolean;
   readonly compress: boolean;
   readonly guest: GuestProtocol | undefined;
   readonly logger: Logger;
@@ -131,7 +125,6 @@ const knownOptions: Known<Omit<SerfOptions, keyof Timing>> = {
   startOf: true,
   poolRule: true,
   label: true,
-  labelsAnswers: true,
   compress: true,
   guest: true,
   logger: true,
@@ -174,7 +167,6 @@ export function resolveOptions(options: SerfOptions): ResolvedOptions {
     startOf: options.startOf ?? (() => undefined),
     poolRule: options.poolRule,
     label: labelBytes,
-    labelsAnswers: options.labelsAnswers ?? false,
     compress: options.compress ?? true,
     guest: options.guest,
     logger: options.logger ?? silentLogger,

@@ -36,8 +36,7 @@ export interface NodeSetup {
 
 /** Binds the sockets and creates the components. Sends nothing yet. Leaves nothing open if it fails. */
 export async function createRunningNode({ options, codec, tags, onEvent, query }: NodeSetup): Promise<RunningNode> {
-  const { bind, clock, logger, timing, label, labelsAnswers, compress, random, name, keyringFile, startOf, guest } =
-    options;
+  const { bind, clock, logger, timing, label, compress, random, name, keyringFile, startOf, guest } = options;
   const { streamTimeoutMs } = timing;
   const keyring = await loadKeyring(options.keyring, keyringFile);
   const snapshot = await Snapshot.open(options);
@@ -46,9 +45,6 @@ export async function createRunningNode({ options, codec, tags, onEvent, query }
   const transport = new Transport({
     keyring,
     label,
-    // Normally, only requests carry the label. With `labelsAnswers`, responses carry it too, so they are framed like
-    // requests.
-    responsePart: labelsAnswers ? 'request' : 'response',
     compress,
     clock,
     streamTimeoutMs,

@@ -8,11 +8,9 @@ import { describeEndpoint } from './host.ts';
 import type { GuestProtocol } from './options.ts';
 import { MismatchError, WireError } from './wire/msgpack.ts';
 import type { PacketOptions } from './wire/packet.ts';
-import { encodeRejection, encodeStream, type StreamMessage, type StreamPart, StreamReader } from './wire/stream.ts';
+import { encodeRejection, encodeStream, type StreamMessage, StreamReader } from './wire/stream.ts';
 
 export interface TransportSetup extends PacketOptions {
-  /** How responses are framed. `request` prefixes them with the label, as requests are. */
-  readonly responsePart: StreamPart;
   readonly compress: boolean;
   readonly streamTimeoutMs: number;
   readonly guest: GuestProtocol | undefined;
@@ -239,11 +237,11 @@ export class Transport {
         socket.removeAllListeners('data');
         const reply = onStream(message, socket);
         if (reply === undefined) socket.end();
-        else socket.end(encodeStream(reply, this.#setup, this.#setup.responsePart));
+        else socket.end(encodeStream(reply, this.#setup, 'response'));
       } catch (error) {
         socket.removeAllListeners('data');
         onFault('stream', error as Error);
-        socket.end(encodeStream(encodeRejection((error as Error).message), this.#setup, this.#setup.responsePart));
+        socket.end(encodeStream(encodeRejection((error as Error).message), this.#setup, 'response'));
       }
     };
     socket.on('data', onData);

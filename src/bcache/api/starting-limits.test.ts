@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { HandClock, until } from '#testing';
-import { type Bus, busProtocol, spacesProtocol } from '../bus/bus.ts';
+import type { Bus } from '../bus/bus.ts';
 import { MemoryHub } from '../bus/memory-bus.ts';
 import { type Cache, createCache } from '../cache.ts';
 import { MessageType } from '../core/replication/message.ts';
@@ -35,12 +35,7 @@ interface Joined {
 }
 
 /** Starts a node that has received the data of a filled peer, and has not opened any namespace. */
-async function joined(
-  context: TestContext,
-  options: CacheOptions,
-  prepare = fill,
-  protocol = busProtocol,
-): Promise<Joined> {
+async function joined(context: TestContext, options: CacheOptions, prepare = fill): Promise<Joined> {
   const hub = new MemoryHub();
   const clock = new HandClock();
   // A closing node hands its data over only if its transport can search.
@@ -48,8 +43,6 @@ async function joined(
   const old = await createCache({ clock, bus: oldBus });
   prepare(old);
   const bus = hub.bus('new');
-  const members = bus.members.bind(bus);
-  bus.members = () => members().map((member) => ({ ...member, protocol }));
   const cache = await createCache({ ...options, clock, bus });
   context.after(() => Promise.all([old, cache].map((node) => node.close({ timeout: 0 }))));
   await cache.ready();
@@ -85,15 +78,14 @@ test('declared limits still apply after the namespace was closed and freed', asy
 });
 
 test('a node keeps within its limits, and fetches what it has dropped when a namespace gets its own', async (context) => {
-  for (const protocol of [busProtocol, spacesProtocol - 1])
-    for (const limits of smallCaches) {
-      const { cache } = await joined(context, limits, fill, protocol);
-      const { keys, bytes } = cache.stats();
-      assert.ok('maxBytes' in limits ? bytes <= limits.maxBytes : keys <= limits.maxKeys);
-      cache.namespace('products', { maxKeys: 1_000 });
-      await cache.ready();
-      assert.deepEqual(keysOf(cache), [10, 30, 300]);
-    }
+  for (const limits of smallCaches) {
+    const { cache } = await joined(context, limits, fill);
+    const { keys, bytes } = cache.stats();
+    assert.ok('maxBytes' in limits ? bytes <= limits.maxBytes : keys <= limits.maxKeys);
+    cache.namespace('products', { maxKeys: 1_000 });
+    await cache.ready();
+    assert.deepEqual(keysOf(cache), [10, 30, 300]);
+  }
 });
 
 function fillTenants(cache: Cache): void {
@@ -113,18 +105,13 @@ test('100 namespaces that open one after another recover all their keys', async 
   }
 });
 
-test('a full node fetches only the namespace that has new limits, if its peer can send that', async (context) => {
-  for (const [protocol, expected] of [
-    [busProtocol, 20],
-    [spacesProtocol - 1, 2_000],
-  ]) {
-    const { cache } = await joined(context, { maxKeys: 100 }, fillTenants, protocol);
-    const records: number[] = [];
-    cache.on('sync-end', (event) => records.push(event.records));
-    const tenant = cache.namespace('t0', { maxKeys: 50 });
-    await cache.ready();
-    assert.deepEqual([tenant.stats().keys, records], [20, [expected]]);
-  }
+test('a full node fetches only the namespace that has new limits', async (context) => {
+  const { cache } = await joined(context, { maxKeys: 100 }, fillTenants);
+  const records: number[] = [];
+  cache.on('sync-end', (event) => records.push(event.records));
+  const tenant = cache.namespace('t0', { maxKeys: 50 });
+  await cache.ready();
+  assert.deepEqual([tenant.stats().keys, records], [20, [20]]);
 });
 
 test('a namespace that opens after the node has forgotten its evictions recovers its keys, but no deleted ones', async (context) => {
@@ -465,31 +452,6 @@ test('a new node evicts the updates that arrive before or during its first trans
     for (let i = 0; i < 190; i++) cache.set(`later${i}`, i);
     assert.equal(cache.has('session'), true);
   }
-});
-
-test('a new node orders the state of a peer of 0.12.0 by age', async (context) => {
-  const prepare = (node: Cache): void => {
-    for (let i = 0; i < 512; i++) node.set(`k${i}`, i);
-    for (let i = 0; i < 100; i++) node.set(`k${i}`, 'newest');
-    // Free every slot that `slotsByAge` samples, so that the peer sends in the order of its slots, as 0.12.0 does.
-    for (let i = 0; i < 512; i += 2) node.delete(`k${i}`);
-    void node.flush();
-  };
-  const { cache } = await joined(context, { maxKeys: 256 }, prepare, spacesProtocol - 1);
-  for (let i = 0; i < 150; i++) cache.set(`later${i}`, i);
-  for (let i = 1; i < 100; i += 2) assert.equal(cache.get(`k${i}`), 'newest');
-});
-
-test('with w-tinylfu, a key that is read once displaces an unread key that was copied from a peer of 0.12.0', async (context) => {
-  const value = 'x'.repeat(1_000);
-  const prepare = (node: Cache): void => {
-    for (let i = 0; i < 80; i++) node.set(`k${i}`, value);
-  };
-  // A size limit leaves the frequency sketch almost empty, so its estimates are exact.
-  const { cache } = await joined(context, { maxBytes: 90_000, eviction: 'w-tinylfu' }, prepare, spacesProtocol - 1);
-  for (let i = 0; i < 50; i++) cache.set(`later${i}`, value).get(`later${i}`);
-  assert.ok(cache.stats().evictions > 0);
-  assert.equal([...cache.keys()].filter((key) => key.startsWith('later')).length, 50);
 });
 
 test('values that are fetched for new limits are evicted before the newer ones that the node had kept', async (context) => {

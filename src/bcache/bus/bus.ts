@@ -45,7 +45,7 @@ export interface BusMember {
   readonly address: string;
   /** The member's stream address as `host:port`, if streams use a separate address. */
   readonly streams?: string;
-  /** The protocol version that the member supports (`busProtocol` for this release). Default 3. */
+  /** The protocol version that the member supports (`busProtocol` for this release). */
   readonly protocol?: number;
   /**
    * The member's start time, as Unix time in milliseconds. A new member does not coordinate updates until all other
@@ -55,17 +55,13 @@ export interface BusMember {
 }
 
 /**
- * The protocol version that this node supports. Version 3 is the protocol of release 0.1.0; members with an older
- * protocol are rejected. Version 4 adds messages for detecting nodes that wait for each other, and version 5 a request
- * for single namespaces. Version 6 announces the database on a Redis bus. These are sent only to members that support
- * them.
+ * The protocol version that this node supports. Members with a version below `minProtocol`, which release 0.13.0 has, are
+ * rejected.
  */
 export const busProtocol = 6;
 /** The first version in which a node on a Redis bus announces its database. */
 export const databaseProtocol = 6;
-export const minProtocol = 3;
-export const waitProtocol = 4;
-export const spacesProtocol = 5;
+export const minProtocol = 5;
 
 /** How long replication is interrupted before a transport calls `stalled`. */
 export const stalledSeconds = 10;

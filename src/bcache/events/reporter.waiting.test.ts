@@ -51,9 +51,9 @@ test('a node with a wrong advertise and its peers report that they do not exchan
   await Promise.all([peer.close(), wrong.close()]);
 });
 
-test('a member with an unsupported build is rejected, with the way to upgrade', async () => {
+test('a member with an earlier protocol is rejected, with the way to upgrade', async () => {
   const port = await freePort();
-  const tags = { bcache_port: `${port}`, bcache_protocol: '2', bcache_inc: '1' };
+  const tags = { bcache_port: `${port}`, bcache_protocol: '4', bcache_inc: '1' };
   const earlier = new Serf({ name: 'earlier', bind: '127.0.0.1:0', label: 'bcache/bcache', tags });
   await earlier.start();
   const cache = await createCache({ listen: '127.0.0.1:0' });
@@ -62,7 +62,7 @@ test('a member with an unsupported build is rejected, with the way to upgrade', 
   await earlier.join([cache.members()[0]!.address]);
   await until('it is refused', () => errors.length > 0, 30_000);
   assert.equal((errors[0] as { code?: string }).code, 'handshake-refused');
-  assert.match(errors[0]!.message, /'earlier' .*unsupported build of 0\.1\.0; upgrade it to this version/);
+  assert.match(errors[0]!.message, /'earlier' .*a version before 0\.13\.0; upgrade all nodes to 0\.13\.0 first/);
   assert.equal(cache.members().length, 1);
   await cache.close();
   await earlier.stop();

@@ -1,9 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { until } from '#testing';
-import type { Bus, BusHandlers } from '../bus/bus.ts';
-import { MemoryHub } from '../bus/memory-bus.ts';
-import { type Cache, createCache } from '../cache.ts';
+import type { Cache } from '../cache.ts';
 import { connected } from '../test/local.ts';
 import { decodeWait, encodeWait, type WaitMessage, WaitType } from './wait-message.ts';
 
@@ -84,38 +82,6 @@ test('fillers that ask each other on two nodes without end get recursive-fill', 
   const y = (cache: Cache<string>): Promise<string> => fill(cache, 'y', () => x(cache));
   await Promise.all([x(a), y(b)].map((call) => assert.rejects(call, { code: 'recursive-fill' })));
   await Promise.all([a.close(), b.close()]);
-});
-
-test('members of an earlier version get no messages about waits', async () => {
-  const hub = new MemoryHub();
-  const types = new Set<number>();
-  const deliver = hub.deliver.bind(hub);
-  hub.deliver = (from, to, bytes) => {
-    types.add(bytes[0]!);
-    deliver(from, to, bytes);
-  };
-  const earlier = (id: string): Bus => {
-    const bus = hub.bus(id);
-    return Object.assign(Object.create(bus) as Bus, {
-      start: (handlers: BusHandlers) => bus.start(handlers),
-      members: () => bus.members().map((member) => ({ ...member, protocol: 3 })),
-      broadcast: (bytes: Uint8Array) => bus.broadcast(bytes),
-      send: (to: string, bytes: Uint8Array) => bus.send(to, bytes),
-      stop: () => bus.stop(0),
-      stats: () => bus.stats(),
-    });
-  };
-  const caches = await Promise.all(
-    ['a', 'b'].map((peerId) => createCache<string>({ bus: earlier(peerId), peerId, hardTimeout: 100 })),
-  );
-  const get: Get = (cache, key, call) => cache.getOrSet(key, call);
-  // The time limit ends the wait.
-  await ring(caches, [get, get]);
-  assert.ok(types.has(32));
-  assert.deepEqual(
-    [...types].filter((type) => type >= 64),
-    [],
-  );
 });
 
 test('messages about waits are read as they were written, and others are refused', () => {

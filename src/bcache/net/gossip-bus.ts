@@ -165,8 +165,6 @@ export class GossipBus implements Bus {
       poolRule: this.#pool,
       label: `bcache/${cluster}`,
       startOf: (tags) => parseIncarnation(tags.get(incarnationTag)),
-      // Nodes of version 0.1.0 require this.
-      labelsAnswers: true,
       ...(keyring && { keyring }),
       logger,
     });
@@ -361,7 +359,7 @@ export class GossipBus implements Bus {
   #rejectMember({ name, address }: Member): void {
     this.#closeLink(name);
     this.#rejectedMembers.add(name);
-    const message = `peer '${name}' at ${address} runs an unsupported build of 0.1.0; upgrade it to this version`;
+    const message = `peer '${name}' at ${address} runs a version before 0.13.0; upgrade all nodes to 0.13.0 first`;
     this.#report(name, new CacheError('handshake-refused', message), name);
   }
 

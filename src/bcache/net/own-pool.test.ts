@@ -4,7 +4,7 @@ import type { ListedMember, Serf } from '#serf';
 import { OwnPool } from './own-pool.ts';
 import { incarnationTag } from './tags.ts';
 
-/** Without `peers`, the member has only the tags of version 0.10.0. */
+/** Without `peers`, the member has no pool tags. */
 function member(name: string, incarnation: string, peers?: readonly string[]): ListedMember {
   const poolTags = peers && new OwnPool(peers, false, () => undefined).tags;
   return { name, tags: new Map(Object.entries({ [incarnationTag]: incarnation, ...poolTags })) };
@@ -15,7 +15,7 @@ function poolWith(known: ListedMember): OwnPool {
   return new OwnPool([], false, () => serf as unknown as Serf);
 }
 
-test('a member of version 0.10.0 is recognized after a partition, but another process with its name is not', () => {
+test('a member without pool tags is recognized after a partition, but another process with its name is not', () => {
   const pool = poolWith(member('a', '1'));
   assert.deepEqual([pool.isOwnMember(member('a', '1')), pool.isOwnMember(member('a', '2'))], [true, false]);
 });

@@ -78,7 +78,6 @@ export class OwnPool implements PoolRule {
   mayAdopt(address: string, members: readonly ListedMember[]): boolean {
     if (this.#peers.includes(address)) return true;
     if (members.length !== 1) return false;
-    // Version 0.10.0 does not have the tag.
     const tag = members[0]!.tags.get(peersTag);
     const poolMembers = this.#serf()?.members() ?? [];
     const formerMembers = poolMembers.filter((member) => endpointOf(member.address, member.port) === address);
@@ -86,7 +85,7 @@ export class OwnPool implements PoolRule {
     // If this is the last node and it is closing, also accept an empty seed, because the data would otherwise be lost.
     const needsSuccessor =
       this.#allowsEmptySuccessor && poolMembers.filter(({ status }) => status === 'alive').length === 1;
-    return needsSuccessor && formerMembers.length > 0 && (tag === undefined || tag === emptySeed);
+    return needsSuccessor && formerMembers.length > 0 && tag === emptySeed;
   }
 
   #announce(tag: string): void {

@@ -1,4 +1,4 @@
-import { type Bus, type BusHandlers, type BusMember, type BusStats, minProtocol, noStats } from '../bus/bus.ts';
+import { type Bus, type BusHandlers, type BusMember, type BusStats, noStats } from '../bus/bus.ts';
 import { Contacts } from '../bus/contacts.ts';
 import { guardBus } from '../bus/guarded-bus.ts';
 import { CacheError } from '../errors.ts';
@@ -118,11 +118,6 @@ export class Network {
   members(): readonly BusMember[] {
     const members = this.#bus?.members() ?? [];
     return members.length > 0 ? members : [{ id: this.#host.peerId, address: '' }];
-  }
-
-  /** Whether a peer understands the messages of this protocol version. */
-  supports(peer: string, protocol: number): boolean {
-    return (this.members().find(({ id }) => id === peer)?.protocol ?? minProtocol) >= protocol;
   }
 
   stats(): BusStats {

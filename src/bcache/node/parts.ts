@@ -1,5 +1,4 @@
 import { redactKey, show } from '#base';
-import { spacesProtocol, waitProtocol } from '../bus/bus.ts';
 import { spaceLimitError } from '../core/store/spaces.ts';
 import { CacheError } from '../errors.ts';
 import { FillLeases } from '../fill/fill-leases.ts';
@@ -65,10 +64,7 @@ export class Parts {
     });
     this.#waits = new DeadlockDetector({
       node,
-      send: (to, message) => {
-        // Older nodes do not understand deadlock detection messages.
-        if (network.supports(to, waitProtocol)) send(to, encodeWait(message));
-      },
+      send: (to, message) => send(to, encodeWait(message)),
       holderOf: ({ isFill, space, key }) => (isFill ? this.#leases : this.coordinator).holderOf(space, key),
     });
     const sharedDependencies = { host, activities: this.#activities, waits: this.#waits };
@@ -119,7 +115,6 @@ export class Parts {
       logBytes: options.historyBytes,
       isShared: network.isShared,
       now: host.now,
-      servesSpaces: (peer) => network.supports(peer, spacesProtocol),
       onReceive: tier && ((record) => tier.received(record)),
       // `change` is undefined for a local write.
       onSet: (namespace, key, change) => {

@@ -24,15 +24,9 @@ test('no key is lost if a sender begins to evict during its transfer, or a slow 
 test('a pool of the released version upgrades node by node without losing a key', {
   skip: !hasReleased() && 'the released version is not in the history of this clone: run git fetch --unshallow',
 }, async () => {
-  for (const version of ['0.10.0', '0.12.0'] as const) {
-    const released = await releasedBcache(version);
-    for (let seed = 0; seed < seedCount(15); seed++)
-      assert.deepEqual(
-        await new Deployment(seed, createCache).restart(released.createCache),
-        [],
-        `${version}, seed ${seed}`,
-      );
-  }
+  const released = await releasedBcache();
+  for (let seed = 0; seed < seedCount(15); seed++)
+    assert.deepEqual(await new Deployment(seed, createCache).restart(released.createCache), [], `seed ${seed}`);
 });
 
 for (const [bug, story, right, wrong] of [

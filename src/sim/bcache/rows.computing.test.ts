@@ -20,7 +20,7 @@ test('with a conditional store, no fault leaves an older row or loses a value th
 test('nodes of 0.13.0 share the rows and the store during a rolling deployment', {
   skip: !hasReleased() && 'the released version is not in the history of this clone: run git fetch --unshallow',
 }, async () => {
-  const { createCache: released } = await releasedBcache('0.13.0');
+  const { createCache: released } = await releasedBcache();
   for (let seed = 0; seed < seedCount(40, 4); seed++) {
     const store = seed % 2 === 0 ? 'conditional' : 'plain';
     assert.deepEqual(await new Rows(seed, { create: createCache, released, store }).run(), [], `seed ${seed}`);

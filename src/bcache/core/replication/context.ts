@@ -30,8 +30,6 @@ export interface ReplicatorOptions {
   readonly exchangeMs?: number;
   /** Size limit for the log of recent updates that peers can fetch. Default 32 MiB. */
   readonly logBytes?: number;
-  /** Whether a peer can send single namespaces instead of its whole state. By default, all peers can. */
-  readonly servesSpaces?: (peer: string) => boolean;
   /** Called with each record from a peer, after it was merged or rejected. */
   readonly onReceive?: ((record: Change) => void) | undefined;
   /** Called with the complete record after this node has stored a value or deleted a key. */
@@ -103,7 +101,6 @@ export class ReplicatorContext {
   readonly random: Random;
   readonly deletionDelayMs: number;
   readonly exchangeMs: number;
-  readonly servesSpaces: (peer: string) => boolean;
   readonly onReceive: ((record: Change) => void) | undefined;
   readonly onWrite: ((change: Change) => void) | undefined;
   readonly time: ClusterTime = new ClusterTime();
@@ -185,7 +182,6 @@ export class ReplicatorContext {
     this.random = options.random;
     this.deletionDelayMs = options.deletionDelayMs;
     this.exchangeMs = options.exchangeMs ?? defaultExchangeMs;
-    this.servesSpaces = options.servesSpaces ?? (() => true);
     this.onReceive = options.onReceive;
     this.onWrite = options.onWrite;
     this.log = new UpdateLog(options.logBytes ?? defaultLogBytes);

@@ -147,7 +147,6 @@ function mergeChunk(context: ReplicatorContext, receiver: StateReceiver, { body 
         receiver.keysGained += store.entries.size - sizeBefore;
     },
     (tombstone) => {
-      receiver.hasHashedTombstones = true;
       if (receiver.isTopUp) return;
       const stamp = tombstone[1];
       time.observe(stamp);
@@ -174,13 +173,10 @@ function canRestoreValues({ topUp }: ReplicatorContext, receiver: StateReceiver)
   return receiver.isTopUp && requiredPositions !== undefined && coversPositions(receiver.positions, requiredPositions);
 }
 
-/**
- * Whether the sender's state may be missing values. Version 0.7.0 sends no status, but each of its evictions leaves a
- * hashed tombstone.
- */
+/** Whether the sender's state may be missing values. */
 function isPartial({ peerReports }: ReplicatorContext, receiver: StateReceiver): boolean {
   if (peerReports.get(receiver.from)?.status?.isPartial === true) return true;
-  return statusOf(receiver.positions)?.isPartial ?? receiver.hasHashedTombstones;
+  return statusOf(receiver.positions)?.isPartial === true;
 }
 
 /** Ends a top-up transfer, and records whether it added keys. */
@@ -191,7 +187,7 @@ function finishTopUp(context: ReplicatorContext, receiver: StateReceiver): void 
   const { size } = context.store.entries;
   topUp.hasGained = isClearlyMore(size, size - receiver.keysGained);
   // `topUp.surplus` is the tolerated surplus: how many more keys a peer may report without triggering a top-up.
-  if (!topUp.hasGained) topUp.surplus = nextToleratedSurplus(topUp.surplus, receiver, size);
+  if (!topUp.hasGained) topUp.surplus = nextToleratedSurplus(topUp.surplus, receiver);
   // A complete and up-to-date state has supplied every missing key.
   if (canRestoreValues(context, receiver) && !isPartial(context, receiver)) context.topUp = undefined;
 }
@@ -200,15 +196,12 @@ function finishTopUp(context: ReplicatorContext, receiver: StateReceiver): void 
  * Returns how many more keys than this node a peer may report without triggering another top-up. A useless top-up shows
  * that peers count keys that this node cannot store, so the threshold must rise or the transfers would repeat.
  */
-function nextToleratedSurplus(toleratedSurplus: number, receiver: StateReceiver, localKeyCount: number): number {
+function nextToleratedSurplus(toleratedSurplus: number, receiver: StateReceiver): number {
   // How many more keys than this node the sender had when the transfer began.
   const senderSurplus = receiver.surplus;
   // Back off exponentially, and leave a wide margin above the difference that has just proved useless.
   const doubledSurplus = 2 * Math.max(toleratedSurplus, senderSurplus);
-  // Version 0.8.0 also counts expired keys that it has not swept yet, so allow 10% for them. Its states are
-  // recognizable because they lack a voucher, the sender's guarantee that its records are current.
-  const expiredKeyAllowance = receiver.voucher === undefined ? localKeyCount / 10 : 0;
-  return Math.max(minSurplus, doubledSurplus, expiredKeyAllowance);
+  return Math.max(minSurplus, doubledSurplus);
 }
 
 /** Adopts the sender's positions, now that this node has everything that the sender had when the transfer started. */
@@ -244,13 +237,10 @@ function startTopUp(context: ReplicatorContext, receiver: StateReceiver): void {
   };
 }
 
-/**
- * A state arrives oldest first, so only the updates that came before or during it are out of order. The exception is a
- * sender of 0.12.0, which is recognizable because it cannot serve single namespaces.
- */
-function orderFirstState({ store, servesSpaces, receivedSince }: ReplicatorContext, receiver: StateReceiver): void {
+/** A state arrives oldest first, so only the updates that came before or during it are out of order. */
+function orderFirstState({ store, receivedSince }: ReplicatorContext, receiver: StateReceiver): void {
   const since = Math.min(receivedSince, receiver.oldestOwnStamp);
-  orderEvictionByAge(store, servesSpaces(receiver.from) ? slotsWrittenSince(store, since) : undefined);
+  orderEvictionByAge(store, slotsWrittenSince(store, since));
 }
 
 /** Completes the incoming transfer after its last chunk, and marks this node as ready and no longer stale. */

@@ -19,7 +19,7 @@ export const MessageType = {
   stateEnd: 9,
   stateMore: 10,
   stateBusy: 11,
-  /** Like `stateRequest`, for the values of some namespaces. It requires `spacesProtocol` (`bus.ts`). */
+  /** Like `stateRequest`, for the values of some namespaces. */
   spacesRequest: 12,
 } as const;
 export type MessageType = (typeof MessageType)[keyof typeof MessageType];
@@ -67,7 +67,7 @@ export function departedUpdateCount({ reach }: PositionEntry): number {
   return reach - 1;
 }
 
-/** The status that a node reports along with its positions. Version 0.7.0 sends none. */
+/** The status that a node reports along with its positions. */
 export interface Status {
   /** The number of keys that the node holds, excluding those that are about to expire. */
   readonly keys: number;
@@ -76,7 +76,7 @@ export interface Status {
   readonly isClosing: boolean;
   /**
    * The sender guarantees that subsequent records with at least this stamp are not superseded by any update that its
-   * positions cover (`certainty.ts`). Version 0.8.0 never sets this field.
+   * positions cover (`certainty.ts`).
    */
   readonly vouchesSince?: number;
 }

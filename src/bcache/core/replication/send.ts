@@ -164,8 +164,7 @@ export function requestState(
   context.stats.states++;
   context.emit({ type: 'sync-start', peer });
   const spaces = refetch?.spaces;
-  if (spaces !== undefined && context.servesSpaces(peer))
-    context.send(peer, { type: MessageType.spacesRequest, id, spaces });
+  if (spaces !== undefined) context.send(peer, { type: MessageType.spacesRequest, id, spaces });
   else context.send(peer, { type: MessageType.stateRequest, id, isStale: context.isStale });
 }
 

@@ -137,7 +137,6 @@ export class StateReceiver {
   readonly isTopUp: boolean;
   /** Set if the top-up fetches values for new limits (`refetch.ts`). */
   readonly refetch: Refetch | undefined;
-  hasHashedTombstones = false;
   /**
    * Looks up the updates that this node has seen but the sender had not, so that a merge can tell whether a record is
    * current (`certainty.ts`).
