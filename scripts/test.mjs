@@ -21,7 +21,6 @@ import { globSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, wr
 import { availableParallelism, getPriority, setPriority, tmpdir } from 'node:os';
 import { dirname, join, relative, sep } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { packWorkspace } from './interop/packed.mjs';
 import { kindOf, testsFor } from './test/test-choice.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
@@ -114,7 +113,7 @@ let code = 1;
 try {
   if (packed) {
     mkdirSync(packed);
-    packWorkspace(packed);
+    (await import('./interop/packed.mjs')).packWorkspace(packed);
   }
   code = await runAll(chosen);
   await printSlowest();

@@ -2,10 +2,10 @@
 // libraries are large, so they are not dependencies of the workspace.
 import { spawnSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { stripTypeScriptTypes } from 'node:module';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { transformSync } from 'esbuild';
 import { copyWorkspace } from '#testing';
 import { npmInstall } from './npm-install.mjs';
 
@@ -14,7 +14,8 @@ const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
 /** Pins the libraries and their dependencies, so that a new release of one cannot fail an unrelated change. */
 const publishedBefore = '2026-12-27';
 
-const helperText = (name) => stripTypeScriptTypes(readFileSync(join(root, 'src/testing', name), 'utf8'));
+const helperText = (name) =>
+  transformSync(readFileSync(join(root, 'src/testing', name), 'utf8'), { loader: 'ts' }).code;
 /** `freePort` of `#testing` for an installed folder, so that all tests share their reservations. */
 export const freePortFiles = {
   'free-port.mjs': helperText('free-port.ts').replace('./reserved-ports.ts', './reserved-ports.mjs'),
