@@ -55,7 +55,7 @@ export {
   completionScript,
   completionShells,
 } from './command-line/completion.ts';
-export { clientCommands, clientFlags, flagHabits, serverFlags } from './command-line/habits.ts';
+export { clientCommands, clientFlags, flagHabits } from './command-line/habits.ts';
 export {
   clientCommandAdvice,
   detectMisusedHelpFlag,
@@ -91,7 +91,7 @@ export {
   unitWarning,
   usualTtlMs,
 } from './settings/duration.ts';
-export { secretText, tokenMistake, withoutSecrets } from './settings/secret-text.ts';
+export { tokenMistake, withoutSecrets } from './settings/secret-text.ts';
 export {
   type SettingNames,
   settingAdvice,

@@ -18,17 +18,6 @@ export const clientFlags: readonly string[] =
   `addr data-dir timeout db json token token-file tls tls-ca-file tls-cert-file tls-key-file
   tls-server-name get-servers key`.split(/\s+/);
 
-/** The flags of `dcache`. */
-export const serverFlags: readonly string[] =
-  `serf-addr grpc http resp redis-port sentinel-port redis-cluster-port bootstrap
-  bootstrap-expect first-start-file standalone id join rpc-port lost-majority drain stop-wait apply-max-bytes max-connections
-  http-idle-timeout io-threads io-threads-mode remove-failed-after voters voter zone engine engine-replicas advertise serf-rpc
-  read-consistency max-value-bytes max-bytes eviction default-ttl request-timeout script-timeout watch-bytes client-memory
-  notify-keyspace-events data-dir in-memory fsync backup backup-key backup-interval backup-retention backup-takeover backup-max-age
-  backup-required trailing-entries skip-entry engine-tls-ca-file engine-tls-cert-file engine-tls-key-file encrypt keyring-file
-  serf-rpc-auth server-tls-cert-file server-tls-key-file server-tls-ca-file peer-tls-cert-file peer-tls-key-file peer-tls-ca-file
-  auth-token-file metrics-token insecure slow-request log-level log-format conf`.split(/\s+/);
-
 /**
  * Maps other programs' flags to our equivalents. Both sides are space-separated lists of names. Each of our programs
  * suggests the first equivalent that it supports.

@@ -6,7 +6,6 @@ import {
   flagHabits,
   flagsAsCommands,
   serverCommands,
-  serverFlags,
 } from './habits.ts';
 import { closestName } from './similar.ts';
 
@@ -26,9 +25,9 @@ const optionsOf = ({ options, commands }: ParsedCommand): ParsedCommand['options
 
 /**
  * Improves `commander`'s suggestion for an unknown flag that comes from Redis, etcd or another dcache program. Other
- * errors are returned unchanged.
+ * errors are returned unchanged. `serverFlags` names the server's flags, if the caller knows them.
  */
-export function withFlagAdvice(error: string, program: ParsedCommand): string {
+export function withFlagAdvice(error: string, program: ParsedCommand, serverFlags: readonly string[] = []): string {
   // Capture the error's first line, and the flag without any `=value`.
   const [errorLine, flag] = /^error: unknown option '(-[^'=]*)[^\n]*/.exec(error) ?? [];
   if (flag === undefined) return error;
@@ -42,8 +41,7 @@ export function withFlagAdvice(error: string, program: ParsedCommand): string {
   const usage = flagsAsCommands.find(([theirs]) => theirs.split(' ').includes(name))?.[1];
   if (isClient && usage) return `${errorLine}; use the command ${usage}\n`;
   if (supportedFlags.includes(`--${name}`)) return `${errorLine}; it belongs to another command, see --help\n`;
-  if (program.name() !== 'dcache' && serverFlags.includes(name))
-    return `${errorLine}; it is a server flag: dcache --${name}\n`;
+  if (serverFlags.includes(name)) return `${errorLine}; it is a server flag: dcache --${name}\n`;
   if (!isClient && clientFlags.includes(name)) return `${errorLine}; it is a dcache-client flag\n`;
   if (isClient && !flag.startsWith('--')) return `${errorLine}; ${valueAdvice}\n`;
   return error;

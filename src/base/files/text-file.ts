@@ -3,10 +3,10 @@
  * it.
  */
 
-import { isUtf8 } from 'node:buffer';
 import { closeSync, openSync, readSync } from 'node:fs';
-import { secretText, tokenMistake } from '../index.ts';
+import { legacyHookDecode } from '@exodus/bytes/encoding-lite.js';
 import { ArgumentError } from '../settings/argument-error.ts';
+import { tokenMistake } from '../settings/secret-text.ts';
 import { fileRemedy } from '../settings/start-error.ts';
 
 const chunkBytes = 65_536;
@@ -14,7 +14,7 @@ const chunkBytes = 65_536;
 const maxTextBytes = 16 * 1_048_576;
 
 /** Reads a file of at most `maxBytes`. The limit is checked while reading, because devices and pipes report no size. */
-export function readSmallFile(path: string, maxBytes = 1_048_576): Buffer {
+function readSmallFile(path: string, maxBytes: number): Buffer {
   const descriptor = openSync(path, 'r');
   try {
     const chunk = Buffer.allocUnsafe(chunkBytes);
@@ -32,13 +32,6 @@ export function readSmallFile(path: string, maxBytes = 1_048_576): Buffer {
   }
 }
 
-/** Decodes UTF-8, and UTF-16 with a byte order mark. Returns undefined for other encodings. */
-export function decodeText(bytes: Buffer): string | undefined {
-  const isUtf16 = bytes.length % 2 === 0 && ['fffe', 'feff'].includes(bytes.toString('hex', 0, 2));
-  // `secretText` cannot fail for these encodings, so it needs no name for its error message.
-  return isUtf16 || (isUtf8(bytes) && !bytes.includes(0)) ? withLineFeeds(secretText(bytes, '')) : undefined;
-}
-
 const readRemedies: Readonly<Record<string, string>> = {
   ENOENT: 'correct the path, or create or mount the file',
   EISDIR: 'specify a file, not a directory',
@@ -54,20 +47,23 @@ export function unreadableFileError(name: string, cause: NodeJS.ErrnoException):
 }
 
 /**
- * Reads a text file, tolerating comments in an 8-bit encoding. Throws a `TypeError` whose message starts with `name`.
+ * Reads a file in UTF-8, or in UTF-16 with a byte order mark, which PowerShell writes. Invalid bytes become U+FFFD, so
+ * comments can be in another encoding. Throws a `TypeError` whose message starts with `name`.
  */
-export function readTextFile(path: string, name: string): string {
-  let bytes: Buffer;
+export function readTextFile(path: string, name: string, maxBytes: number = maxTextBytes): string {
+  let text: string;
   try {
-    bytes = readSmallFile(path, maxTextBytes);
+    text = legacyHookDecode(readSmallFile(path, maxBytes));
   } catch (error) {
     throw unreadableFileError(name, error as Error);
   }
-  return withLineFeeds(secretText(bytes, name));
+  if (text.includes('\0'))
+    throw new ArgumentError(
+      `${name} contains NUL bytes, so it is either binary or UTF-16 without a byte order mark; save it as UTF-8`,
+    );
+  // Some old editors end lines with a single carriage return.
+  return text.replace(/\r(?!\n)/g, '\n');
 }
-
-/** Some old editors end lines with a single carriage return. */
-const withLineFeeds = (text: string): string => text.replace(/\r(?!\n)/g, '\n');
 
 export interface WordLine {
   /** The line number, starting at 1. */
@@ -84,42 +80,24 @@ export function wordLines(text: string): WordLine[] {
   });
 }
 
-/**
- * Reads an embedded node's secrets from a file. Earlier versions treated every word as a secret, so a file's only word
- * is used even if it looks like a comment. Throws a `TypeError`. Messages never contain a secret.
- */
-export function readSecretFile(path: string, name: string, warn: (text: string) => void): string[] {
-  const lines = wordLines(readTextFile(path, name));
-  // If every word is a valid secret, earlier versions accepted the file and used its comments as secrets too. The user
-  // must then be warned that a comment no longer counts.
-  const areAllWordsValidSecrets = lines.every(({ words }) => words.every(isSecret));
-  const isOnlyWord = areAllWordsValidSecrets && lines.length === 1 && lines[0]!.words.length === 1;
-  const secrets = lines.flatMap(({ number, words }) => {
-    const location = `${name} line ${number}`;
+/** Reads an embedded node's secrets from a file. Throws a `TypeError`. Messages never contain a secret. */
+export function readSecretFile(path: string, name: string): string[] {
+  const secrets = wordLines(readTextFile(path, name)).flatMap(({ number, words }) => {
     // A comment starts at a word that begins with `#` or `;`, or that has no letter or digit, such as `//`.
     const commentIndex = words.findIndex((word) => /^[#;]|^[^a-z\d]+$/i.test(word));
-    if (commentIndex >= 0 && isOnlyWord)
-      warn(`${location} looks like a comment, but is used as the secret because the file contains nothing else`);
-    else if (commentIndex >= 0 && areAllWordsValidSecrets)
-      warn(
-        `${location} contains a comment, which is no longer accepted as a password; remove it, or move it to DCACHE_SECRET if it is a real secret`,
-      );
-    const lineSecrets = commentIndex < 0 || isOnlyWord ? words : words.slice(0, commentIndex);
+    const lineSecrets = commentIndex < 0 ? words : words.slice(0, commentIndex);
     for (const word of lineSecrets) {
-      if (!isSecret(word))
-        throw new ArgumentError(
-          `${location} is not a valid secret; a secret must be 16 or more visible ASCII characters`,
-        );
-      const mistake = tokenMistake(word);
-      if (mistake) warn(`${location} is used verbatim, but ${mistake}`);
+      const mistake = /^[!-~]{16,}$/.test(word)
+        ? tokenMistake(word, 'secret')
+        : 'is not a valid secret; a secret must be 16 or more visible ASCII characters';
+      if (mistake) throw new ArgumentError(`${name} line ${number} ${mistake}`);
     }
     return lineSecrets;
   });
   // The node would otherwise start without a password.
   if (secrets.length === 0)
-    throw new ArgumentError(`${name} is empty or contains only comments; it must contain a secret`);
+    throw new ArgumentError(
+      `${name} is empty or contains only comments; it must contain a secret. Put a secret that begins with # or ; in DCACHE_SECRET instead`,
+    );
   return secrets;
 }
-
-/** Whether a word consists of at least 16 visible ASCII characters. */
-const isSecret = (word: string): boolean => /^[!-~]{16,}$/.test(word);

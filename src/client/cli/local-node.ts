@@ -190,7 +190,7 @@ function describeNode({ pid, cwd, dataDir, backup }: LocalNodeEntry): string {
 function secretFromEnv(): string | undefined {
   const { DCACHE_SECRET: secrets, DCACHE_SECRET_FILE: file } = process.env;
   try {
-    return file ? readSecretFile(file, `DCACHE_SECRET_FILE ${file}`, () => {})[0] : secrets?.match(/\S+/)?.[0];
+    return file ? readSecretFile(file, `DCACHE_SECRET_FILE ${file}`)[0] : secrets?.match(/\S+/)?.[0];
   } catch (error) {
     throw new ClientError('bad-argument', (error as Error).message, { cause: error });
   }

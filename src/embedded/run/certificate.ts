@@ -66,7 +66,7 @@ function deriveCertificates(args: readonly string[]): string {
     ...(hasFiles && expandSettings(flagArguments, process.env, printNotice).loaded),
   };
   const secretFile = flagArguments.get('secret-file')?.toString() ?? environment['DCACHE_SECRET_FILE'];
-  const secrets = readSecrets(environment['DCACHE_SECRET'], secretFile, printNotice).filter(Boolean);
+  const secrets = readSecrets(environment['DCACHE_SECRET'], secretFile).filter(Boolean);
   if (secrets.length === 0)
     throw new TypeError("the secret is missing; provide the node's secret in DCACHE_SECRET or --secret-file");
   const rawNames = flagArguments.get('tls-names') ?? environment['DCACHE_TLS_NAMES'];

@@ -5,8 +5,8 @@ import {
   flagValues,
   newProgram,
   normalizeArguments,
-  optionName,
   parseArguments,
+  parseOptions,
   parseSetting,
   readEnvironment,
   unitWarnings,
@@ -69,12 +69,13 @@ export function parseRunCommandLine(args: readonly string[], inheritedEnv: NodeJ
       const { name } = setting;
       const written = values.get(name);
       if (flagArguments.has(name)) return { setting, written, source: 'flag', place: `--${name}` };
-      return { setting, written, source: 'environment', place: fromEnvironment.placeOf(name) };
+      const place = fromEnvironment.placeOf(name);
+      return { setting, written, source: Object.hasOwn(loaded, place) ? 'file' : 'environment', place };
     });
   warnings.push(...unitWarnings(rawSettings));
   const options: EmbeddedOptions & { readonly secret: readonly string[] } = {
-    secret: readSecrets(secret, values.get('secret-file')?.toString(), warn),
-    ...parseNodeOptions(rawSettings),
+    secret: readSecrets(secret, values.get('secret-file')?.toString()),
+    ...parseOptions(rawSettings.filter(({ setting }) => nodeFlags.includes(setting))),
   };
   const customVariables = [values.get('env') ?? []].flat().flatMap(parseVariables);
   const hasGeneratedPassword = options.secret.length === 0 && options.requirePassword !== false;
@@ -88,20 +89,6 @@ export function parseRunCommandLine(args: readonly string[], inheritedEnv: NodeJ
     isQuiet: parseSetting(quietFlag, values.get('quiet') ?? 'false') === true,
     warnings: [...warnings, ...fromEnvironment.warnings, ...environmentWarnings(context)],
   };
-}
-
-/** Converts the node's settings to `embedRedis` options. An error in an environment variable names that variable. */
-function parseNodeOptions(rawSettings: readonly EffectiveSetting[]): Record<string, unknown> {
-  const options: Record<string, unknown> = {};
-  for (const { setting, written, source, place } of rawSettings) {
-    if (!nodeFlags.includes(setting)) continue;
-    try {
-      options[optionName(setting)] = parseSetting(setting, written!);
-    } catch (error) {
-      throw source === 'flag' ? error : new TypeError(`${(error as Error).message} (${place})`);
-    }
-  }
-  return options;
 }
 
 /** Returns the given flags and the command that follows them. */
@@ -149,10 +136,6 @@ function splitArguments(args: readonly string[]): { wrapperArgs: string[]; comma
 }
 
 /** Reads the secrets from the file or variable. During a rotation, there are several, separated by whitespace. */
-export function readSecrets(
-  variable: string | undefined,
-  file: string | undefined,
-  warn: (text: string) => void,
-): string[] {
-  return file ? readSecretFile(file, `--secret-file ${file}`, warn) : (variable?.trim().split(/\s+/) ?? []);
+export function readSecrets(variable: string | undefined, file: string | undefined): string[] {
+  return file ? readSecretFile(file, `--secret-file ${file}`) : (variable?.trim().split(/\s+/) ?? []);
 }

@@ -32,33 +32,49 @@ test('the name of a variable never becomes the secret', () => {
       assert.throws(() => parse(flag, `\nDCACHE_SECRET=${value}`), /DCACHE_SECRET \(.* line 2\)/);
 });
 
-test('--env-file exports other variables unchanged, and keeps a secret and directories that are in use', () => {
-  const literal = join(directory, `\${A}`);
-  mkdirSync(literal);
-  const text = `B=\${A}\nDCACHE_SECRET=${secret}\${A}\nDCACHE_DATA_DIR=${literal}\nDCACHE_BACKUP=file://${literal}`;
-  const line = parse('--env-file', text, { A: 'a' });
-  assert.deepEqual(
-    [line.loaded['B'], line.secret, line.dataDir, line.backup],
-    [`\${A}`, [`${secret}\${A}`], literal, `file://${literal}`],
-  );
-  assert.match(line.warnings, /line 2.*\n.*line 3.*\n.*line 4/);
-  assert.match(parse('--env-file', `DCACHE_SECRET=\${A}`, { A: secret }).warnings, /line 1.*used it literally/);
+test('--env-file exports other variables unchanged, and rejects a placeholder that is part of a secret', () => {
+  const line = parse('--env-file', 'B=${A}\nDCACHE_SECRET=${A}', { A: secret });
+  assert.deepEqual([line.loaded['B'], line.secret, line.warnings], ['${A}', [secret], '']);
+  assert.throws(() => parse('--env-file', `DCACHE_SECRET=${secret}\${A}`, { A: 'a' }), /line 1, which only --dotenv/);
 });
 
-test('a doubtful line is an error of --dotenv and a warning of --env-file', () => {
-  for (const line of [`DCACHE_SECRET ${secret}`, 'DCACHE_PORT=2', 'DCACHE_DATA_DIR=\u200b/data']) {
-    assert.throws(() => parse('--dotenv', `DCACHE_PORT=1\n${line}`), /line 2/);
-    assert.match(parse('--env-file', `DCACHE_PORT=1\n${line}`).warnings, /line 2/);
+test('a doubtful line that begins with DCACHE_ is an error', () => {
+  for (const flag of ['--dotenv', '--env-file'])
+    for (const line of [`DCACHE_SECRET ${secret}`, 'DCACHE_PORT=2', 'DCACHE_DATA_DIR=\u200b/data', 'DCACHE_DATA_DIR:'])
+      assert.throws(() => parse(flag, `DCACHE_PORT=1\n${line}\n\n`), /line 2/);
+  assert.throws(
+    () => parse('--dotenv', Buffer.from('DCACHE_DATA_DIR=/caf\xe9', 'latin1')),
+    /line 1 is not valid UTF-8/,
+  );
+  assert.throws(() => parse('--dotenv', `DCACHE_PORT=1 ${secret}`), /whole number \(DCACHE_PORT\)$/);
+});
+
+test('a comment in a secret file is no password', () => {
+  for (const comment of [`#old-${secret}`, `# old: old-${secret}`, `;old-${secret}`, '='.repeat(20)]) {
+    for (const text of [`${comment}\r${secret}`, `${secret} ${comment}`])
+      assert.deepEqual(parse('--secret-file', Buffer.from(`\ufeff${text}`, 'utf16le')).secret, [secret]);
+    assert.throws(() => parse('--secret-file', comment), /only comments/);
   }
 });
 
-test('a comment in a secret file is no password, unless it is the only word', () => {
-  for (const comment of [`#old-${secret}`, `# old: old-${secret}`, `;old-${secret}`, '='.repeat(20)])
-    for (const text of [`${comment}\r${secret}`, `${secret} ${comment}`])
-      assert.deepEqual(parse('--secret-file', Buffer.from(`\ufeff${text}`, 'utf16le')).secret, [secret]);
-  assert.match(parse('--secret-file', `${secret}\n#${secret}`).warnings, /line 2 contains a comment/);
-  assert.deepEqual(parse('--secret-file', `#${secret}\n`).secret, [`#${secret}`]);
-  assert.throws(() => parse('--secret-file', '# to do'), /only comments/);
+test('a secret with quotes or a placeholder is an error, wherever it comes from', () => {
+  const error = /has quotes|placeholder/;
+  for (const text of [
+    `"${secret}"`,
+    '{{.Values.secret}}',
+    '<your-secret-here>',
+    '$SECRET_OF_THE_SHOP',
+    '${THE_SHOP_SECRET}',
+  ]) {
+    assert.throws(() => parse('--secret-file', text), error, text);
+    for (const name of ['DCACHE_SECRET', 'DCACHE_METRICS_TOKEN']) {
+      assert.throws(() => parse('--dotenv', `${name}='${text}'`), error, text);
+      assert.throws(() => parse('--dotenv', '', { [name]: text, DCACHE_PEERS: '127.0.0.1:7946' }), error, text);
+    }
+  }
+  assert.throws(() => parse('--dotenv', '', { DCACHE_SECRET: `"${secret} ${secret}"` }), error);
+  assert.throws(() => parse('--dotenv', `DCACHE_SECRET="${secret}`), error);
+  assert.deepEqual(parse('--dotenv', '', { DCACHE_SECRET: `${secret}'` }).secret, [`${secret}'`]);
 });
 
 test('a bare number that was probably meant in seconds causes a warning', () => {
@@ -82,43 +98,35 @@ test('variables can name others, and a placeholder that remains becomes no new p
     }
 });
 
-test('a directory and a secret that version 0.7.0 has used keep their placeholders, with a warning', () => {
+test('a literal path that exists is used only if it is also the expanded path', () => {
   const dataDir = join(directory, '${VOLUME}', 'shop');
   mkdirSync(dataDir, { recursive: true });
-  const text = `STORAGE=\${VOLUME}/shop\nDCACHE_DATA_DIR=${directory}/\${STORAGE}\nDCACHE_SECRET=\${SECRET_OF_THE_SHOP:?}`;
-  const environment = { VOLUME: 'volume', SECRET_OF_THE_SHOP: secret };
-  writeFileSync(join(dataDir, 'dcache.json'), '{"format":1,"name":"a"}');
-  for (const line of [parse('--dotenv', text, environment), parse('--dotenv', text)]) {
-    assert.deepEqual([line.dataDir, line.secret], [dataDir, ['${SECRET_OF_THE_SHOP:?}']]);
-    assert.match(line.warnings, /line 2.*this path exists.*\n.*line 3/);
+  for (const text of [`DCACHE_DATA_DIR=${dataDir}`, `STORAGE=${dataDir}\nDCACHE_DATA_DIR=\${STORAGE}`]) {
+    assert.throws(() => parse('--dotenv', text, { VOLUME: 'volume' }), /expands to .*volume.* the literal path/);
+    assert.equal(parse('--dotenv', text).dataDir, dataDir);
   }
-  writeFileSync(join(dataDir, 'dcache.json'), '{"format":1,"name":"a","placeholders":"compose"}');
-  assert.deepEqual(parse('--dotenv', text, environment).secret, [secret]);
-  assert.throws(() => parse('--dotenv', text), /line 3/);
+  assert.throws(() => parse('--dotenv', `DCACHE_BACKUP=file://${dataDir}`, { VOLUME: 'a' }), /the literal path/);
+  assert.equal(parse('--dotenv', '', { DCACHE_DATA_DIR: dataDir, VOLUME: 'volume' }).dataDir, dataDir);
+});
+
+test('a directory of version 0.7.0 does not start with another password than it had', () => {
+  const environment = { DCACHE_DATA_DIR: temporaryDirectory('dcache-old-'), SECRET_OF_THE_SHOP: secret };
+  const secretOf = (value: string) =>
+    parse('--dotenv', `NESTED=\${SECRET_OF_THE_SHOP}\nDCACHE_SECRET=${value}`, environment).secret;
+  const onceLiteral = ['${SECRET_OF_THE_SHOP:?}', '$SECRET_OF_THE_SHOP', '${NESTED}'];
+  const nameFile = join(environment.DCACHE_DATA_DIR, 'dcache.json');
+  writeFileSync(nameFile, '{"format":1,"name":"a"}');
+  for (const value of onceLiteral) assert.throws(() => secretOf(value), /line 2.*may have used literally/, value);
+  for (const value of [secret, '${SECRET_OF_THE_SHOP}']) assert.deepEqual(secretOf(value), [secret]);
+  writeFileSync(nameFile, '{"format":1,"name":"a","placeholders":"compose"}');
+  for (const value of onceLiteral) assert.deepEqual(secretOf(value), [secret]);
 });
 
 test('a random secret keeps its dollar signs', () => {
   for (const random of [`${secret}$$`, `${secret}$A`, `${secret}\${%`]) {
     const line = parse('--dotenv', `DCACHE_SECRET=${random}`, { A: 'a' });
     assert.deepEqual(line.secret, [random]);
-    assert.match(line.warnings, /line 1/);
+    assert.match(line.warnings, random.includes('{') ? /^$/ : /line 1/);
   }
   assert.equal(parse('--dotenv', `DCACHE_SECRET='${secret}$A'`).warnings, '');
-});
-
-test('a backslash before a placeholder causes a warning, because Compose takes it for an escape', () => {
-  const line = parse('--dotenv', 'DCACHE_DATA_DIR="/data\\${A}"', { A: 'a' });
-  assert.equal(line.dataDir, '/data\\a');
-  assert.match(line.warnings, /not an escape/);
-});
-
-test('a node whose data only its peers have does not guess how they read the secret', () => {
-  const environment = { SECRET_OF_THE_SHOP: secret, DCACHE_PEERS: '127.0.0.1:7946' };
-  for (const literal of ['${SECRET_OF_THE_SHOP:?}', '$SECRET_OF_THE_SHOP']) {
-    const read = (more = {}) => parse('--dotenv', `DCACHE_SECRET=${literal}`, { ...environment, ...more });
-    assert.throws(read, /version 0\.7\.0 used literally/);
-    assert.deepEqual(read({ DCACHE_SECRET: literal }).secret, [literal]);
-    assert.match(read({ DCACHE_BACKUP: 's3://bucket/shop' }).warnings, /version 0\.7\.0 used literally/);
-  }
-  assert.deepEqual(parse('--dotenv', 'DCACHE_SECRET=${SECRET_OF_THE_SHOP}', environment).secret, [secret]);
 });

@@ -1,8 +1,8 @@
 /** Loads dotenv files for `dcache run`, reusing the server's parser and placeholder expansion. */
 import { statSync } from 'node:fs';
-import { tokenMistake } from '#base';
 import { readTextFile } from '#base/text-file';
 import {
+  checkDotenv,
   type EffectiveSetting,
   expandPlaceholders,
   invisibleCharacterIn,
@@ -22,9 +22,6 @@ interface Assignment {
   readonly flag: FileFlag;
   readonly isQuoted: boolean;
 }
-
-/** Before 0.7.0, `--env-file` did not expand placeholders. Expanding one of these variables triggers a warning. */
-const formerlyLiteralVariables = ['DCACHE_SECRET', 'DCACHE_DATA_DIR', 'DCACHE_BACKUP'];
 
 /** One secret in a list. White space separates secrets, except within a `${NAME:?message}` placeholder. */
 const secretPattern = /(?:\$\{\w+:?\?[^${}]*\}|\S)+/g;
@@ -65,15 +62,13 @@ export function expandSettings(
       Object.entries(environment).filter(([name]) => !Object.hasOwn(fileVariables, name)),
     ),
     file: fileVariables,
-    quoted: new Set(allAssignments.flatMap(([name, { isQuoted }]) => (isQuoted ? name : []))),
+    quoted: new Set([...new Map(allAssignments)].flatMap(([name, { isQuoted }]) => (isQuoted ? name : []))),
   });
   for (const warning of warnings) warn(warning);
   const loaded = Object.fromEntries(Array.from(assignments, ([name, { text }]) => [name, text]));
-  for (const [name, assignment] of nodeAssignments) {
-    // Rejoin the secrets that `valuesOf` has split.
+  // Rejoin the secrets that `valuesOf` has split.
+  for (const [name] of nodeAssignments)
     loaded[name] = effective.flatMap(({ setting, written }) => (setting.name === name ? written : [])).join(' ');
-    warnAboutLoadedValue(name, assignment, loaded[name], warn);
-  }
   return {
     loaded,
     // `effective` keeps the input order, so the direct settings follow those from files.
@@ -97,8 +92,8 @@ function readFiles(
 export function variablesInDotenv(): Record<string, string> {
   try {
     // Password managers serve this file through a named pipe, which would block.
-    const assignments = statSync('.env').isFile() ? readAssignments('.env', 'env-file', () => {}) : [];
-    return Object.fromEntries(assignments.flatMap(([name, { text }]) => (text ? [[name, text]] : [])));
+    const variables = statSync('.env').isFile() ? parseDotenv(readTextFile('.env', '.env')).variables : {};
+    return Object.fromEntries(Object.entries(variables).filter(([, text]) => text));
   } catch {
     return {};
   }
@@ -106,34 +101,19 @@ export function variablesInDotenv(): Record<string, string> {
 
 export const isDcacheVariable = (name: string): boolean => /^DCACHE_/i.test(name);
 
-/** Reads a dotenv file. An invalid `DCACHE_` line throws for `--dotenv`, and causes a warning for `--env-file`. */
+/** Reads a dotenv file. Throws a `TypeError` for an invalid `DCACHE_` line. */
 function readAssignments(file: string, flag: FileFlag, warn: Warn): [name: string, assignment: Assignment][] {
-  const { variables, lines, quoted, warnings } = parseDotenv(readTextFile(file, `--${flag} ${file}`), file);
-  const locations = new Map<string | undefined, string>();
-  const reportedLinePrefixes: string[] = [];
-  // For backward compatibility, an invalid line in an `--env-file` only causes a warning.
-  const reject = (message: string): void => {
-    if (flag === 'dotenv') throw new TypeError(message);
-    warn(message);
-  };
-  for (const [index, { text, name, hasPrefix: isDcacheLine }] of lines.entries()) {
-    if (!isDcacheLine) continue;
-    const place = `${file} line ${index + 1}`;
-    // This check sees a single line, so its message says "line 1" instead of the real location.
-    const invisibleCharacterError = invisibleCharacterIn(text);
-    if (invisibleCharacterError) reject(invisibleCharacterError.replace('line 1', () => place));
-    else if (name === undefined) reject(`${place} is not NAME=value; correct it, or comment it out with #`);
-    else if (locations.has(name)) reject(`${place} sets ${name} again; remove one of the lines`);
-    else if (variables[name]?.includes('\ufffd')) reject(`${place} is not valid UTF-8; save the file as UTF-8`);
-    locations.set(name, place);
-    if (name === undefined) reportedLinePrefixes.push(`${place}:`);
-  }
-  // Skip the parser's warnings about lines that were already reported above.
-  for (const warning of warnings) if (!reportedLinePrefixes.some((place) => warning.startsWith(place))) warn(warning);
-  return Object.entries(variables).map(([name, text]) => [
-    name,
-    { text, flag, isQuoted: quoted.has(name), place: locations.get(name) ?? file },
-  ]);
+  const { statements } = parseDotenv(readTextFile(file, `--${flag} ${file}`));
+  for (const warning of checkDotenv(statements, file, /* isShared */ true)) warn(warning);
+  return statements.flatMap(({ text, line, name, value, isSingleQuoted }) => {
+    if (name === undefined) return [];
+    const place = `${file} line ${line}`;
+    const invisible = isDcacheVariable(name) && invisibleCharacterIn(text, line);
+    if (invisible) throw new TypeError(`${file} ${invisible}`);
+    if (isDcacheVariable(name) && value.includes('\ufffd'))
+      throw new TypeError(`${place} is not valid UTF-8; save the file as UTF-8`);
+    return [[name, { text: value, place, flag, isQuoted: isSingleQuoted }] as const];
+  });
 }
 
 /** Returns a variable's setting. Variables without a flag are secrets: the node's secret and the object store keys. */
@@ -147,17 +127,11 @@ function valuesOf(name: string, { text, place, flag }: Assignment): EffectiveSet
   const setting = settingOf(name);
   if (name !== 'DCACHE_SECRET') return [{ setting, written: text, source: 'file', place }];
   return (text.match(secretPattern) ?? []).map((written) => {
-    // For compatibility, `--env-file` does not expand a placeholder that is only part of a secret.
-    const isLiteral = flag === 'env-file' && written.includes('${') && !onlyPlaceholders.test(written);
-    // Only values from files are expanded, so present a literal secret as coming from the environment.
-    return isLiteral
-      ? {
-          setting,
-          written,
-          source: 'environment',
-          place: `${place}, which only --dotenv reads as a configuration file`,
-        }
-      : { setting, written, source: 'file', place };
+    // `--env-file` does not expand a placeholder that is only part of a secret, and only values from files are expanded.
+    if (flag === 'dotenv' || !written.includes('${') || onlyPlaceholders.test(written))
+      return { setting, written, source: 'file', place };
+    const literalPlace = `${place}, which only --dotenv reads as a configuration file`;
+    return { setting, written, source: 'environment', place: literalPlace };
   });
 }
 
@@ -173,30 +147,8 @@ function directValues(flagArguments: ExpandedSettings['direct'], environment: No
       ? { setting, written: environment[variable], source: 'environment', place: variable }
       : [];
   });
-  const secrets = environment['DCACHE_SECRET']?.match(/\S+/g);
-  if (secrets && !values.some(({ setting }) => setting.name === 'secret-file'))
-    values.push({
-      setting: settingOf('DCACHE_SECRET'),
-      written: secrets,
-      source: 'environment',
-      place: 'the environment',
-    });
+  const written = environment['DCACHE_SECRET'];
+  if (written && !values.some(({ setting }) => setting.name === 'secret-file'))
+    values.push({ setting: settingOf('DCACHE_SECRET'), written, source: 'environment', place: 'the environment' });
   return values;
-}
-
-/** Warns about a secret that looks like a mistake, and about a value that earlier versions read differently. */
-function warnAboutLoadedValue(name: string, { text, place, flag }: Assignment, value: string, warn: Warn): void {
-  if (name === 'DCACHE_SECRET') {
-    for (const secret of value.match(/\S+/g) ?? []) {
-      const mistake = !secret.includes('${') && tokenMistake(secret);
-      if (mistake) warn(`${name} (${place}) is used literally, but ${mistake}`);
-    }
-  }
-  // Splitting and rejoining secrets normalizes their whitespace, which does not count as an expansion.
-  const wasExpanded = value !== text.trim().replace(/\s+/g, ' ') && value !== text;
-  if (wasExpanded && flag === 'env-file' && formerlyLiteralVariables.includes(name))
-    warn(
-      `${name} (${place}) contains a placeholder that is now expanded; versions before 0.7.0 used it literally. ` +
-        `To keep the literal text, set ${name} in the environment. To confirm the change, use --dotenv`,
-    );
 }

@@ -2,8 +2,8 @@
 
 export { deriveRoot, loopbackNames } from '../security/derived-certificate.ts';
 export { addFlags, flagValues, newProgram, normalizeArguments, parseArguments } from '../settings/command-line.ts';
-export { parseDotenv } from '../settings/dotenv.ts';
-export type { EffectiveSetting } from '../settings/effective.ts';
+export { checkDotenv, parseDotenv } from '../settings/dotenv.ts';
+export { type EffectiveSetting, parseOptions } from '../settings/effective.ts';
 export { readEnvironment, variableName } from '../settings/environment.ts';
 export { invisibleCharacterIn } from '../settings/invisible-characters.ts';
 export type { ServerOptions } from '../settings/options.ts';

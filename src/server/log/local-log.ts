@@ -181,8 +181,8 @@ async function claimForName(fileSystem: FileSystem, dataDir: string, name: strin
   const bytes = await readSmallFile(fileSystem, dataDir, nameFile);
   if (bytes === undefined || bytes.every((byte) => byte === 0)) {
     if (bytes !== undefined) logger.warn({ path }, `${path} is empty; rewriting it for node ${name}`);
-    // The presence of `placeholders` marks a directory created after version 0.7.0. Its settings have their `${…}`
-    // placeholders expanded, whereas an older directory may depend on the literal text (`settings/placeholders.ts`).
+    // The presence of `placeholders` marks a directory created after version 0.7.0. An older directory may depend on
+    // the literal text of a placeholder, which `settings/placeholders.ts` then rejects.
     const content = JSON.stringify({ format: nameFormat, name, placeholders: 'compose' }, undefined, 2);
     await replaceFile(fileSystem, dataDir, nameFile, utf8(`${content}\n`));
     return;

@@ -26,6 +26,7 @@ export interface CommandLine {
 }
 
 const subcommands = ['config', 'completion'];
+const serverFlags = ['conf', ...settings.map(({ name }) => name)];
 
 const overview = `A Redis-compatible cache, replicated with Raft.
 
@@ -140,7 +141,7 @@ export function newProgram(name: string, afterHelp: string): Command {
       outputError: (text, write) => {
         // Excess arguments can be the rest of an unquoted password.
         const withoutExcess = text.replace(/^(error: too many arguments.*? but got \d+): .*/s, '$1.');
-        const message = withoutSecrets(withFlagAdvice(withoutExcess, program)).trim();
+        const message = withoutSecrets(withFlagAdvice(withoutExcess, program, serverFlags)).trim();
         write(`${message.replace(/^error: /, 'dcache: ').replaceAll('\n', ' ')}\n`);
       },
     })

@@ -52,7 +52,7 @@ test('in a properties file, escapes are checked except in comments', async () =>
   const text = '! the log lives under C:\\users\r\n  # and \\u12\\\nrpc-port=9300\n';
   assert.equal((await options(['--conf', await file('comment.properties', text)])).rpcPort, 9300);
   const goesOn = await file('goes-on.properties', 'id=a\\\n# \\u12z\n');
-  await assert.rejects(options(['--conf', goesOn]), /line 2, column 3: \\u12z is not a valid escape/);
+  await assert.rejects(options(['--conf', goesOn]), /\\u without four hex digits/);
 });
 
 test('a flag has priority over the environment, the environment over the file, and the file over the default', async () => {
@@ -142,23 +142,20 @@ test('an invalid file of each format is reported in one line with its name and, 
   const broken: [string, string, RegExp][] = [
     ['x.json', '{"http": tru}', /x\.json is invalid: line 1, column 10: invalid JSON/],
     ['x.json', '{\n  "http": true,\n', /x\.json is invalid: line 3, column 1: .*JSON/],
-    ['x.json', '{"http": true,\n "http": false}', /x\.json is invalid: line 2, column 2: the key "http" occurs twice/],
+    ['x.json', '{\n// no\n"http": true}', /x\.json is invalid: line 2, column 1: .*comment/],
+    ['x.json', '{"a": {"b": 1},\n "a": 2}', /x\.json is invalid: line 2, column 2: this key occurs twice/],
     ['x.toml', 'http = true\nrpc-port = = 3\n', /x\.toml is invalid: line 2, column 12: /],
-    ['x.yaml', 'http: true\n  rpc: [1,\n', /x\.yaml is invalid: line \d, column \d+: .*\w$/],
-    ['x.yaml', 'join: !include hosts\n', /x\.yaml is invalid: line 1, column 7: Unresolved tag: !include$/],
-    ['x.yaml', 'http: true\nhttp: false\n', /x\.yaml is invalid: line 2, column 1: Map keys must be unique$/],
-    ['x.hcl', 'http = \n', /x\.hcl is invalid: line 1, column 8: Invalid expression/],
-    ['x.hcl', 'http = true\nhttp = true\n', /x\.hcl is invalid: line 2, column 1: Attribute redefined/],
+    ['x.yaml', 'http: true\n  rpc: [1,\n', /x\.yaml is invalid: line \d, column \d+: invalid YAML/],
+    ['x.yaml', 'join: !include hosts\n', /x\.yaml is invalid: line 1, column 7: .*\(tag resolve failed\)$/],
+    ['x.yaml', 'http: true\nhttp: false\n', /x\.yaml is invalid: line 2, column 1: .*\(duplicate key\)$/],
+    ['x.hcl', 'http = \n', /x\.hcl is invalid: line 1, column 8: invalid syntax/],
+    ['x.hcl', 'http = true\nhttp = true\n', /x\.hcl is invalid: line 2, column 1: .*occurs twice/],
     ['x.ini', 'http = true\nnonsense\n', /x\.ini is invalid: line 2 is not key=value/],
     ['x.env', 'HTTP=true\nnonsense\n', /x\.env is invalid: line 2 is not key=value/],
-    ['x.ini', 'id = a\nhttp=true\n id=b', /x\.ini is invalid: line 3: the key "id" occurs twice/],
-    ['x.env', 'ID=a\nexport ID=b\n', /x\.env is invalid: line 2: the key "ID" occurs twice/],
-    ['x.properties', 'id=a\nid : b\n', /x\.properties is invalid: line 2: the key "id" occurs twice/],
-    [
-      'x.properties',
-      'http=true\nid=a\\u12z\n',
-      /x\.properties is invalid: line 2, column 5: \\u12z is not a valid escape/,
-    ],
+    ['x.ini', 'id = a\nhttp=true\n id=b', /x\.ini is invalid: line 3: this key occurs twice/],
+    ['x.env', 'ID=a\nexport ID=b\n', /x\.env is invalid: line 2: this key occurs twice/],
+    ['x.properties', 'id=a\nid : b\n', /x\.properties is invalid: line 2: this key occurs twice/],
+    ['x.properties', 'http=true\nid=a\\u12z\n', /x\.properties is invalid: it has \\u without four hex digits/],
     ['x.txt', 'http=true', /x\.txt has an unknown format; the supported formats are JSON/],
     ['missing.json', '', /missing\.json cannot be read: .*ENOENT/],
   ];
@@ -181,7 +178,7 @@ test('an unknown key, flag or variable and an invalid value are refused, and the
   await assert.rejects(load(['--conf', await file('s.ini', '[section]\nhttp=true')]), /line 1 is not key=value/);
   await assert.rejects(
     load(['--conf', await file('n.json', '{"http": {"a": 1}}')]),
-    /: http must be a string, .*, got \{"a":"1"\}/,
+    /: http must be a string, .* or a list of strings$/,
   );
   await assert.rejects(load(['--conf', await file('l.json', '[1]')]), /contains no settings/);
   await assert.rejects(load(['--conf', await file('t.json', '{"id": "a", "ID": "b"}')]), /: id is set twice/);
@@ -194,7 +191,7 @@ test('an unknown key, flag or variable and an invalid value are refused, and the
     /unknown variable dcache_rpc_port; did you mean DCACHE_RPC_PORT/,
   );
   const wrong = await file('w.toml', 'rpc-port = "many"');
-  await assert.rejects(options(['--conf', wrong]), /--rpc-port must be a whole number, got "many" \(.*w\.toml\)/);
+  await assert.rejects(options(['--conf', wrong]), /--rpc-port must be a whole number \(.*w\.toml\)/);
   await assert.rejects(
     options([], { DCACHE_HTTP: 'maybe' }),
     /--http must be true or false, got "maybe" \(DCACHE_HTTP\)/,
@@ -240,30 +237,17 @@ test('a value is read as it was written, in all formats, or refused', async () =
     for (const [name, text] of typed) {
       if (id === '01' && name === 'id.json') continue;
       const path = await file(name, text.replace(/ID(?=\W*$)/, id));
-      const refusal = new RegExp(`: id = ${id.replace('.', '\\.')} would be read as|is invalid`);
-      if (/toml|hcl/.test(name) && id !== '7')
-        await assert.rejects(options(['--conf', path]), refusal, `${name} ${id}`);
+      const refusal = /: id must be a string, but is a number; put the value in double quotes|is invalid/;
+      if (/toml|hcl/.test(name)) await assert.rejects(options(['--conf', path]), refusal, `${name} ${id}`);
       else assert.equal((await options(['--conf', path])).id, id, `${name} ${id}`);
     }
 });
 
-test('a number is compared with its own text, not with that of another setting, section, comment or string', async () => {
-  for (const [name, text] of [
-    ['prefix.toml', 'resp = true\nio-threads-mode = "always"\nio-threads = 0\nid = ID'],
-    ['prefix.hcl', 'resp = true\nio-threads-mode = "always"\nio-threads = 0\nid = ID'],
-    ['similar.toml', '[dcache-ui]\nid = 3\nat = 1979-05-27 07:32:00\n[dcache]\r\nid = ID # id = 4\r\n'],
-    ['string.toml', "[app]\ntext = '''\n[dcache]\nid = 3\n'''\n[dcache]\n'id' = ID"],
-    ['dotted.toml', 'dcache.id = ID\n[app]\nid = 3'],
-    ['inline.toml', 'dcache = { rpc-port = 9300, id = ID }\n[app]\nid = 3'],
-    ['comment.hcl', '/*\nid = 3\n*/\nid = ID // five'],
-    ['line.hcl', 'dcache { id = ID }\napp {\n  id = 3\n}'],
-    ['colon.hcl', 'dcache = { id: ID }'],
-    ['quoted.ini', "id = 'ID'"],
-  ] as const) {
-    assert.equal((await options(['--conf', await file(name, text.replace('ID', '7'))])).id, '7', name);
-    const changed = options(['--conf', await file(name, text.replace('ID', '1.10'))]);
-    await assert.rejects(changed, /: id = 1\.10 would be read as 1\.1;/, name);
-  }
+test('a number is accepted in any spelling of its format, unless the setting is a name or a secret', async () => {
+  const got = await options(['--conf', await file('number.toml', 'rpc-port = 9_300\nmax-bytes = 1e9\nskip-entry = 7')]);
+  assert.deepEqual([got.rpcPort, got.maxBytes, got.skipEntry], [9300, 1e9, ['7']]);
+  for (const [name, text] of Object.entries({ 'quoted.ini': "id = '1.10'", 'key.toml': 'backup-key = 1' }))
+    await assert.rejects(options(['--conf', await file(name, text)]), /but is a number/, name);
 });
 
 test('an integer may have a decimal point and zeros', async () => {

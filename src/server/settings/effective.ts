@@ -88,21 +88,27 @@ export function unusedDataDirWarning(effective: readonly EffectiveSetting[]): st
 /** The options of the `dcache` command, which also configures the logger. */
 export type RunOptions = ServerOptions & { readonly logLevel: string; readonly logFormat: string };
 
+/** Converts settings to server options. Throws like `parseOptions`. */
+export function toOptions(effective: readonly EffectiveSetting[]): RunOptions {
+  return parseOptions(effective) as unknown as RunOptions;
+}
+
 /**
- * Converts settings to server options. If a value is invalid, throws a `TypeError` that gives its source and the
+ * Returns the parsed values by option name. If a value is invalid, throws a `TypeError` that gives its source and the
  * allowed values.
  */
-export function toOptions(effective: readonly EffectiveSetting[]): RunOptions {
+export function parseOptions(effective: readonly EffectiveSetting[]): Record<string, unknown> {
   const options: Record<string, unknown> = {};
   for (const { setting, written, place, source } of effective) {
     if (written === undefined || (setting.isOnlyIfGiven && source === 'default')) continue;
     try {
       options[optionName(setting)] = parseSetting(setting, written);
     } catch (error) {
-      // The message already mentions the flag. Add the source if the value came from a variable or a file.
-      const message = (error as Error).message;
-      throw new TypeError(source === 'flag' || source === 'default' ? message : `${message} (${place})`);
+      const { message } = error as Error;
+      if (source === 'flag' || source === 'default') throw new TypeError(message);
+      // Omit a file's value, because a missing quote or line break can make a secret part of it.
+      throw new TypeError(`${source === 'file' ? message.replace(/, got ".*/s, '') : message} (${place})`);
     }
   }
-  return options as unknown as RunOptions;
+  return options;
 }

@@ -19,15 +19,15 @@ export interface Variables {
 
 export interface Interpolated {
   readonly text: string;
-  /** The variables that have no value. A variable is required if its placeholder uses the `?` operator. */
-  readonly missing: readonly { readonly name: string; readonly isRequired: boolean }[];
+  /** The names of the variables that have no value. */
+  readonly missing: readonly string[];
 }
 
 /** Expands the placeholders in a template. If `needsBraces` is set, `$$` and `$NAME` are ordinary text. */
 export function interpolate(template: string, variables: Variables, needsBraces: boolean): Interpolated {
   const environment = new Map(Object.entries(variables.environment));
   const file = new Map(Object.entries(variables.file ?? {}));
-  const missing: Interpolated['missing'][number][] = [];
+  const missing: string[] = [];
   let steps = 0;
 
   /**
@@ -58,7 +58,7 @@ export function interpolate(template: string, variables: Variables, needsBraces:
       const argument = (): string => expand(text.slice(at + head.length, end - 1), parents, isBareNameLiteral);
       // With a colon, an empty variable counts as unset.
       const value = applyOperator(colon && found === '' ? undefined : found, operator, argument);
-      if (value === undefined) missing.push({ name, isRequired: operator === '?' });
+      if (value === undefined) missing.push(name);
       result += value ?? text.slice(at, end);
       at = end;
     }
@@ -92,17 +92,4 @@ function endOfBraces(text: string, from: number): number | undefined {
     if (text[at] === '}' && --depth === 0) return at + 1;
   }
   return undefined;
-}
-
-/** Expands a template as version 0.7.0 did, because existing data and clients may depend on that result. */
-export function interpolateLegacy(template: string, { environment, file }: Variables, isSecret: boolean): string {
-  const valuesByName = new Map(Object.entries({ ...file, ...environment }));
-  // That version knew only `${NAME}` and `${NAME:-default}`, without nesting.
-  const placeholder = /\$\{(\w{1,200})(?::-([^${}]{0,1000}))?\}/g;
-  const hasUnsetVariable = [...template.matchAll(placeholder)].some(
-    ([, name, byDefault]) => (valuesByName.get(name!) ?? byDefault) === undefined,
-  );
-  // It expanded nothing if a variable was unset, or if a value other than a secret contained a `$NAME` without braces.
-  if (hasUnsetVariable || (!isSecret && /\$[A-Z_]{2}/.test(template))) return template;
-  return template.replace(placeholder, (_, name: string, byDefault = '') => valuesByName.get(name) || byDefault);
 }

@@ -4,7 +4,7 @@ import { startRedis } from '../solo/redis.ts';
 import { resolveOptions } from './options.ts';
 
 test('neither a node nor the test server starts on a Node.js that is too old', async (t) => {
-  t.mock.property(process, 'threadCpuUsage', undefined as never);
+  t.mock.property(process, 'versions', { ...process.versions, node: '24.20.0' });
   const message = /dcache requires Node\.js 26, but this is v\d/;
   assert.throws(() => resolveOptions({ http: true }), message);
   await assert.rejects(startRedis(), message);

@@ -1,16 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { serverFlags } from '#base';
 import { parseCommandLine } from './command-line.ts';
 import { loadConfiguration } from './config.ts';
-import { settings } from './settings.ts';
-
-test('the list from which other programs recognize the flags of the server is complete', () => {
-  const flags = [...settings.map(({ name }) => name), 'conf'];
-  const list = 'serverFlags in src/base/command-line/habits.ts';
-  for (const flag of flags) assert.ok(serverFlags.includes(flag), `add ${flag} to ${list}`);
-  for (const flag of serverFlags) assert.ok(flags.includes(flag), `remove ${flag} from ${list}`);
-});
 
 test('the token of the client causes a warning at a server that requires none', async () => {
   const warningsOf = async (...args: string[]) => (await loadConfiguration(args, { DCACHE_TOKEN: 'x' }, '1')).warnings;

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { temporaryDirectory } from '#testing';
 import { loadConfiguration } from './config.ts';
+import { toOptions } from './effective.ts';
 
 const folder = temporaryDirectory('dcache-shared-');
 
@@ -18,6 +19,7 @@ async function read(
 ): Promise<[Record<string, unknown>, string]> {
   writeFileSync(join(folder, name), text);
   const { effective, warnings } = await loadConfiguration(['--conf', join(folder, name), ...flags], environment, '1');
+  toOptions(effective);
   const given = effective.filter(({ source }) => source !== 'default');
   return [Object.fromEntries(given.map(({ setting, written }) => [setting.name, written])), warnings.join('\n')];
 }
@@ -56,48 +58,53 @@ test('what is commented out in YAML counts as not given', async () => {
   assert.deepEqual(await read('a.yaml', '# http: true\n'), [{}, '']);
 });
 
-test('variables in a file and the home folder in a path are replaced, and what stays causes a warning', async () => {
+test('variables in a file and the home folder in a path are replaced, and what stays is an error', async () => {
   const text = 'id: ${HOSTNAME}\nzone: ${ZONE:-a}\njoin: ["${SEED}:9000"]\nkeyring-file: ~/keys\n';
   const values = { id: hostname(), zone: 'a', join: ['seed:9000'], 'keyring-file': `${homedir()}/keys` };
   assert.deepEqual(await read('a.yaml', text, { SEED: 'seed' }), [values, '']);
   assert.deepEqual(await read('.env', 'APP=shop\nDCACHE_ID=${APP}-1\n'), [{ id: 'shop-1' }, '']);
-  assert.match((await read('a.yaml', text))[1], /^--join .* used literally: the variable SEED is not set$/);
+  await assert.rejects(read('a.yaml', text), /--join .* cannot be expanded: the variable SEED is not set$/);
   assert.deepEqual(await read('a.yaml', 'id: $HOSTNAME'), [{ id: hostname() }, '']);
-  writeFileSync(join(folder, 'dcache.json'), '{"format":1,"name":"$HOSTNAME"}');
-  assert.equal((await read('a.yaml', 'id: $HOSTNAME', {}, '--data-dir', folder))[0]['id'], '$HOSTNAME');
-  assert.match(
-    (await read('a.yaml', '', { DCACHE_ID: '${HOSTNAME}' }))[1],
-    /variables are expanded only in configuration files/,
-  );
-  assert.doesNotMatch((await read('a.yaml', 'encrypt: a${secret}', {}, '--data-dir', folder))[1], /secret/);
-  const refused = read('a.yaml', 'encrypt: a${secret}', {}, '--data-dir', join(folder, 'new'));
-  await assert.rejects(refused, /cannot be expanded: a variable in it is not set$/);
+  const onlyInFiles = /variables are expanded only in configuration files/;
+  await assert.rejects(read('a.yaml', '', { DCACHE_ID: '${HOSTNAME}' }), onlyInFiles);
+  assert.match((await read('a.yaml', '', { DCACHE_ID: '$HOSTNAME' }))[1], onlyInFiles);
+  await assert.rejects(read('a.yaml', 'encrypt: a${secret}'), /cannot be expanded: a variable in it is not set$/);
 });
 
-test('a folder that is called ~ keeps its data', async (t) => {
+test('a directory that is called ~ is not abandoned', async (t) => {
   const before = process.cwd();
   t.after(() => process.chdir(before));
   process.chdir(folder);
   mkdirSync('~/dcache', { recursive: true });
-  const [values, warnings] = await read('a.yaml', 'in-memory: false', {}, '--data-dir=~/dcache');
-  assert.equal(values['data-dir'], '~/dcache');
-  assert.match(warnings, /this path exists; move it/);
+  await assert.rejects(read('a.yaml', '', {}, '--data-dir=~/dcache'), /the literal path ~\/dcache exists/);
+  assert.equal((await read('a.yaml', '', {}, '--data-dir=./~/dcache'))[0]['data-dir'], './~/dcache');
 });
 
 test('a forgotten variable neither turns a protection off nor becomes a secret', async () => {
   for (const key of ['auth-token-file', 'encrypt', 'server-tls-ca-file'])
     await assert.rejects(read('a.yaml', `${key}: \${A}`, { A: '' }), /refers to a variable without a value/, key);
-  await assert.rejects(read('a.yaml', 'serf-rpc-auth: ${A}'), /refers to a variable without a value/);
+  await assert.rejects(read('a.yaml', 'serf-rpc-auth: ${A}'), /a variable in it is not set/);
   assert.deepEqual(await read('a.yaml', 'encrypt: ${A:-}', { A: '' }), [{ encrypt: '' }, '']);
 });
 
 test('errors quote no secret, and broken lines of other programs are ignored', async () => {
   assert.deepEqual(await read('.env', 'KEY=-----BEGIN\nMIIEv/a\nDCACHE_ID=a\n'), [{ id: 'a' }, '']);
-  for (const [name, text] of Object.entries({
-    '.env': 'A=1\nDCACHE_ID=a\nDCACHE_ENCRYPT 4711\n',
-    'a.ini': 'encrypt 4711\n',
-    'a.yaml': 'encrypt: {a: 4711}\n',
-    'a.toml': 'serf-rpc-auth = 4711.0\n',
-  }))
-    await assert.rejects(read(name, text), ({ message }) => !message.replace(folder, '').includes('4711'), name);
+  for (const [name, text] of [
+    ['.env', 'A=1\nDCACHE_ID=a\nDCACHE_ENCRYPT 4711\n'],
+    ['.env', 'DCACHE_VOTERS=3 DCACHE_ENCRYPT=4711\n'],
+    ['.env', 'ID=a\nkey4711==\n'],
+    ['a.ini', 'encrypt 4711\n'],
+    ['a.json', '{"encrypt": key4711}'],
+    ['a.json', '{"http": {"encrypt": "4711"}}'],
+    ['a.yaml', 'encrypt: {a: 4711}\n'],
+    ['a.yaml', 'encrypt: !4711 a\n'],
+    ['a.yaml', 'encrypt: *4711\n'],
+    ['a.yaml', 'encrypt: |4711\n'],
+    ['a.toml', 'serf-rpc-auth = 4711.0\n'],
+    ['a.hcl', 'key4711 = 1\nkey4711 = 1\n'],
+    ['a.properties', 'encrypt=\nkey4711\n'],
+    ['a.properties', 'encrypt=\\uz4711\n'],
+  ] as const)
+    await assert.rejects(read(name, text), ({ message }) => !message.replace(folder, '').includes('4711'), text);
+  await assert.rejects(read('a.properties', 'encrypt=\nkey4711\n'), /an unknown key on line 2;/);
 });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { clientCommands, clientFlags, flagHabits, serverFlags } from '#base';
+import { clientCommands, clientFlags, flagHabits } from '#base';
 import { onlyInFullRun, temporaryDirectory } from '#testing';
 import { Cluster, clientBin, dcacheBin, run } from '../support/harness.ts';
 
@@ -73,7 +73,6 @@ test('each help fits into 80 columns, and the advice names only flags and comman
     flags.set(line, stdout.match(/(?<=^ {2}--)[\w-]+/gm)!);
     if (line === 'dcache-client') commands = /^Commands:\n(.*?)\n\n/ms.exec(stdout)![1]!.match(/(?<=^ {2})[\w-]+/gm)!;
   }
-  assert.deepEqual(flags.get('dcache')!.sort(), serverFlags.toSorted());
   assert.deepEqual(flags.get('dcache-client')!.sort(), clientFlags.toSorted());
   assert.deepEqual(commands.sort(), [...clientCommands, 'completion'].sort());
   const all = [...flags.values()].flat();
@@ -94,8 +93,8 @@ test('ordinary words are no flags, and a key cannot turn the text of an error ar
 });
 
 test('the server and dcache run give the same warning about a dotenv file', async () => {
-  writeFileSync(join(folder, 'a.env'), 'DCACHE_MAX_BYTES=64mb#small\n');
-  const warning = /a\.env line 1: # begins a comment here, but Compose keeps it in the value/;
+  writeFileSync(join(folder, 'a.env'), 'A=1\nDCACHE_MAX_BYTES=64mb\nset DCACHE_FSYNC=always\n');
+  const warning = /a\.env line 3: DCACHE_FSYNC has no effect/;
   assert.match((await shell('dcache config --conf a.env')).stderr, warning);
   assert.match((await shell(`dcache run --dotenv a.env -- node --version`)).stderr, warning);
 });

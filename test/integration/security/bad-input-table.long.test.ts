@@ -87,7 +87,7 @@ test('a broken configuration file, or an unknown key in one, ends the program wi
     ['broken.hcl', 'http = \n', /is invalid: /],
     ['broken.ini', 'http = true\nnonsense\n', /is invalid: line 2 is not key=value/],
     ['broken.env', 'HTTP=true\nnonsense\n', /is invalid: line 2 is not key=value/],
-    ['broken.properties', 'http = \\u00zz\n', /is invalid: line 1, column 8: \\u00zz is not a valid escape/],
+    ['broken.properties', 'http = \\u00zz\n', /is invalid: it has \\u without four hex digits/],
     ['other.json', '{"htpp": true}', /has the unknown key "htpp"; valid keys are serf-addr, grpc, http, /],
     ['other.toml', 'htpp = true\n', /has the unknown key "htpp"; valid keys are serf-addr/],
     ['other.yaml', 'htpp: true\n', /has the unknown key "htpp"; valid keys are serf-addr/],
