@@ -3,7 +3,7 @@ import { readTextFile } from '#base/text-file';
 import type { Dotenv } from './dotenv.ts';
 import type { SourceValues } from './effective.ts';
 import { readEnvironment } from './environment.ts';
-import { FileSyntaxError, parsers } from './file-formats.ts';
+import { describeParseError, parsers } from './file-formats.ts';
 import { hasInvisibleEdge, invisibleCharacterIn } from './invisible-characters.ts';
 import { settingNamed, settings } from './settings.ts';
 import type { Setting } from './table.ts';
@@ -60,8 +60,7 @@ export async function readConfigFile(path: string): Promise<FileValues> {
 async function readSections(file: ConfigFile): Promise<Contents> {
   const parsed = await parsers[file.format]!(file.text).catch((error: Error) => {
     if (file.text.trim() === '') throw new TypeError(`${file.name} is empty; add settings, or start without it`);
-    const problem = /call stack size/i.test(error.message) ? 'its values are nested too deeply' : 'check its syntax';
-    throw new TypeError(`${file.name} is invalid: ${error instanceof FileSyntaxError ? error.message : problem}`);
+    throw new TypeError(`${file.name} is invalid: ${describeParseError(error)}`);
   });
   if (!isSection(parsed))
     throw new TypeError(`${file.name} contains no settings; it must have key-value pairs at its top level`);

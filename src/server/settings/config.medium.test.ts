@@ -142,7 +142,7 @@ test('an invalid file of each format is reported in one line with its name and, 
   const broken: [string, string, RegExp][] = [
     ['x.json', '{"http": tru}', /x\.json is invalid: line 1, column 10: invalid JSON/],
     ['x.json', '{\n  "http": true,\n', /x\.json is invalid: line 3, column 1: .*JSON/],
-    ['x.json', '{\n// no\n"http": true}', /x\.json is invalid: line 2, column 1: .*comment/],
+    ['x.json', '{\n// no\n"http": true}', /x\.json is invalid: line 2, column 1: .*comment token/],
     ['x.json', '{"a": {"b": 1},\n "a": 2}', /x\.json is invalid: line 2, column 2: this key occurs twice/],
     ['x.toml', 'http = true\nrpc-port = = 3\n', /x\.toml is invalid: line 2, column 12: /],
     ['x.yaml', 'http: true\n  rpc: [1,\n', /x\.yaml is invalid: line \d, column \d+: invalid YAML/],

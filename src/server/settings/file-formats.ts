@@ -7,7 +7,7 @@
  * A syntax error with a message of our own. A library's message must never be shown, because it can quote the file,
  * which can contain secrets.
  */
-export class FileSyntaxError extends TypeError {}
+class FileSyntaxError extends TypeError {}
 
 /** The parsers by file extension. HCL uses HashiCorp's parser, compiled to WebAssembly. */
 export const parsers: Readonly<Record<string, (text: string) => Promise<unknown>>> = {
@@ -21,6 +21,14 @@ export const parsers: Readonly<Record<string, (text: string) => Promise<unknown>
 };
 
 const syntaxOrDuplicate = 'invalid syntax, or a key that occurs twice';
+
+/** Describes an error of a parser without quoting the file. */
+export function describeParseError(error: Error): string {
+  if (isTooDeep(error)) return 'its values are nested too deeply';
+  return error instanceof FileSyntaxError ? error.message : 'check its syntax, and put values in quotes';
+}
+
+const isTooDeep = ({ message }: Error): boolean => /call stack size|excessively nested/i.test(message);
 
 function errorAt(line: number, column: number, problem: string): FileSyntaxError {
   return new FileSyntaxError(`line ${line}, column ${column}: ${problem}`);
@@ -44,7 +52,8 @@ async function parseJson(text: string): Promise<unknown> {
       keySets.at(-1)!.add(key);
     },
     onError(code, _offset, _length, line, column) {
-      throw errorAt(line + 1, column + 1, `invalid JSON (${inWords(printParseErrorCode(code))})`);
+      const rules = 'JSON requires double quotes, and allows no comments or trailing commas';
+      throw errorAt(line + 1, column + 1, `invalid JSON (${inWords(printParseErrorCode(code))}); ${rules}`);
     },
   };
   visit(text, visitor, { disallowComments: true });
@@ -58,7 +67,8 @@ async function parseToml(text: string): Promise<unknown> {
   try {
     return parse(text);
   } catch (error) {
-    throw error instanceof TomlError ? errorAt(error.line, error.column, syntaxOrDuplicate) : error;
+    if (!(error instanceof TomlError) || isTooDeep(error)) throw error;
+    throw errorAt(error.line, error.column, syntaxOrDuplicate);
   }
 }
 
@@ -68,6 +78,7 @@ async function parseYaml(text: string): Promise<unknown> {
   const document = yaml.parseDocument(text, { logLevel: 'error' });
   // After a warning, for example about an unknown tag, the result is incomplete.
   const [fault] = [...document.errors, ...document.warnings];
+  if (fault && isTooDeep(fault)) throw fault;
   if (fault) throw errorAt(fault.linePos![0].line, fault.linePos![0].col, `invalid YAML (${inWords(fault.code)})`);
   yaml.visit(document, {
     Scalar(_key, scalar) {
