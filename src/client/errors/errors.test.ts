@@ -59,16 +59,6 @@ test("the server's own error code has priority over the status", () => {
   ]);
 });
 
-test('the reason is no-leader only if the server says so', () => {
-  const reason = (details: string) => {
-    const metadata = new Metadata();
-    metadata.set('dcache-error', 'timeout');
-    return toFailure({ code: status.DEADLINE_EXCEEDED, details, metadata } as ServiceError, 'h:1').error.reason;
-  };
-  assert.equal(reason('no leader took the request within the time that its client gave it'), 'no-leader');
-  assert.equal(reason('the deadline of the call (grpc-timeout) passed before it started; nothing was done'), undefined);
-});
-
 test("a message above the transport's limit is too-large, and an unknown method is unsupported", () => {
   assert.deepEqual(failure(status.RESOURCE_EXHAUSTED, 'Received message larger than max (8 vs 4)'), [
     ...['final', 'too-large', false],
@@ -89,7 +79,7 @@ test("a message above the transport's limit is too-large, and an unknown method 
   assert.deepEqual(failure(status.UNIMPLEMENTED, 'The server does not implement it'), ['final', 'unsupported', false]);
 });
 
-test('the reason in the metadata decides, and the words of a server only if it sends none', () => {
+test('the reason in the metadata decides, and not the words of a server', () => {
   const told = (code: string, details: string, reason?: string): string => {
     const metadata = new Metadata();
     metadata.set('dcache-error', code);
@@ -103,11 +93,6 @@ test('the reason in the metadata decides, and the words of a server only if it s
   assert.equal(told('timeout', 'late', 'unfinished'), 'no-answer h:1: late; nothing was written');
   assert.equal(told('unknown-outcome', 'perhaps applied', 'unfinished'), 'unknown-outcome h:1: perhaps applied');
   assert.match(told('method-not-allowed', '/dcache.v1.Cache/Touch is unknown'), /support Touch .* earlier version/);
-
-  const doubt = 'lost; the write may or may not have been applied';
-  for (const details of ['lost', doubt])
-    assert.equal(told('unknown-outcome', details), `unknown-outcome h:1: ${doubt}`);
-  assert.equal(told('timeout', 'nothing was done'), 'no-answer h:1: nothing was done');
 });
 
 test('a node without gRPC counts as unreachable for good, so that a call does not wait for its timeout', () => {

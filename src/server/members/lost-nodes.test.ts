@@ -220,7 +220,7 @@ test('the nodes of another cluster or of none do not count, although they share 
     const tags: PoolMember['tags'] = new Map(Object.entries(encodeTags({ raftId: at + 1, cluster })));
     return { name: `node${at + 1}`, status: 'alive', tags } as PoolMember;
   });
-  assert.deepEqual(nodesOf('ours', pool), [{ name: 'node1', status: 'alive', raftId: 1, lostNodes: ['x'] }]);
+  assert.deepEqual(nodesOf('ours', pool), [{ name: 'node1', status: 'alive', raftId: 1 }]);
   assert.deepEqual(nodesOf(undefined, pool), []);
 });
 

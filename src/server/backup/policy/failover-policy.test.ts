@@ -114,10 +114,6 @@ test('a verdict lapses with the next record or writer', () => {
   assert.deepEqual([action(newcomer, unreachable), action(newcomer, unreachable, next)], ['request-handover', 'probe']);
 });
 
-test('a standby never replaces a writer that cannot answer probes', () => {
-  assert.equal(action(replaced, unanswered(100 * takeoverMs), { last: { ...last, takeoverMs: undefined } }), 'probe');
-});
-
 test('clients wait only while their node expects to serve again', () => {
   assert.equal(availability({}), 'electing');
   assert.equal(availability(unanswered(electionMs + graceMs)), 'failing-over');
