@@ -20,7 +20,7 @@ test('one range is selected, and clamped to the value', () => {
     ['bytes=-0', '*'],
   ] as const)
     assert.equal(rangeOf(header), `bytes ${expected}/10`, header);
-  assert.deepEqual([rangeOf('bytes=0-', 0), rangeOf('bytes=-1', 0)], ['bytes */0', undefined]);
+  assert.deepEqual([rangeOf('bytes=0-', 0), rangeOf('bytes=-1', 0)], [undefined, undefined]);
 });
 
 test('several ranges, other units and invalid ranges select the whole value', () => {

@@ -39,12 +39,12 @@ export function selectRange(
   length: number,
   revision: number,
 ): ByteRange | undefined {
-  if (request === undefined) return undefined;
+  // `Content-Range` cannot describe an empty value, and proxies that fetch slices would turn 416 into an error.
+  if (request === undefined || length === 0) return undefined;
   const { first, last, ifRange } = request;
   if (ifRange !== undefined && ifRange !== formatEtag(revision)) return undefined;
   if (first !== undefined) return { from: Math.min(first, length), to: Math.min(last + 1, length) };
-  // `Content-Range` cannot describe the end of an empty value.
-  return length === 0 && last > 0 ? undefined : { from: Math.max(0, length - last), to: length };
+  return { from: Math.max(0, length - last), to: length };
 }
 
 export function formatContentRange({ from, to }: ByteRange, length: number): string {

@@ -51,5 +51,13 @@ test("the proxy recipes retry on another node, keep a client's key, and do not e
     await eventually('a write for each node succeeds', async () =>
       (await Promise.all(addresses.map(() => incrementOnce(port, count++)))).every(Boolean),
     );
-  frozen!.signal('SIGCONT');
+
+  // A request that could not be sent goes to the next node, even where the proxies repeat nothing else.
+  await frozen!.kill();
+  for (const port of ports)
+    await eventually('every request under /-/ finds a node', async () => {
+      const statuses = [];
+      for (let left = 6; left > 0; left--) statuses.push((await http(port, 'GET', '/-/live')).status);
+      return statuses.every((status) => status === 200);
+    });
 });
