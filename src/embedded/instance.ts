@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import { hostname } from 'node:os';
 import type { MessagePort } from 'node:worker_threads';
 import type { CredentialsProvider } from '#backup';
-import { hostLimits, type Logger, parseAddress, pause, StartError, settingName, systemClock } from '#base';
+import { hostLimits, isLoopback, type Logger, parseAddress, pause, StartError, settingName, systemClock } from '#base';
 import { isInOtherContainer } from '#base/data-directory';
 import {
   announcedAddress,
@@ -197,8 +197,7 @@ export class Instance {
       : port || (await this.#clientListener.open(0));
     const serving = this.#serve(clientPort, link.relay, ownerQueryHandler(queryPort), link.closed);
     // The subscription outlasts the link, which a node closes when it enters or leaves standby.
-    if (queryPort.key !== this.#subscribedQueryKey)
-      followEvents(queryPort, this.#startedAtMs, this.#report);
+    if (queryPort.key !== this.#subscribedQueryKey) followEvents(queryPort, this.#startedAtMs, this.#report);
     this.#subscribedQueryKey = queryPort.key;
     await serving;
     link.close();
@@ -253,7 +252,7 @@ export class Instance {
 
   /** Creates the node, and connects its callbacks to this process's events. `ServerContext` documents the options. */
   #createServer(directory: SharedDirectory | undefined, password: string | undefined): Server {
-    const { listen, discovery, host, secret, otherSecrets } = this.#config;
+    const { secret, otherSecrets } = this.#config;
     const fail = (error: Error): void => {
       this.#failure ??= error;
       this.#shutdown.abort();
@@ -265,7 +264,9 @@ export class Instance {
       loadsOnDemand: true,
       // Keep gRPC clients from discovering the RPC ports, where they would send the secret without TLS.
       hidesAddresses: (worksWithoutAddresses) =>
-        Boolean(secret && (listen || discovery || host)) && (worksWithoutAddresses || this.#clientListener.requiresTls),
+        secret !== undefined &&
+        usesNetwork(this.#config) &&
+        (worksWithoutAddresses || this.#clientListener.requiresTls),
       refusesPlainClients: () => this.#clientListener.requiresTls,
       defaultEviction: 'none',
       followsOptions: true,
@@ -353,6 +354,12 @@ export class Instance {
 /** Returns the bind address for gossip. A standalone node uses a free loopback port. */
 function gossipAddress({ listen, discovery, advertise }: ResolvedOptions): string {
   return listen ?? (discovery ? defaultListen(advertise) : '127.0.0.1:0');
+}
+
+/** Whether the node's peers or clients can be on other machines. */
+function usesNetwork({ listen, discovery, advertise, host }: ResolvedOptions): boolean {
+  if (discovery || advertise || host) return true;
+  return listen !== undefined && !isLoopback(parseAddress(listen)!.host);
 }
 
 /** Translates the embedded options to the server's options. */

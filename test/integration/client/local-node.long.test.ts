@@ -95,6 +95,15 @@ test('with --addr, the client ignores a crashed node, and does not query others,
   assert.equal(queryCount, 0);
 });
 
+test('the client queries all nodes of a cluster on the loopback interface', async (t) => {
+  const { start, client, cwd } = application(t);
+  const peers = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
+  await Promise.all(peers.map((listen, at) => start({ listen, peers, expect: 2, dataDir: join(cwd, `node-${at}`) })));
+  const output = await client('--data-dir node-0 status');
+  assert.match(output, /^0 /);
+  assert.deepEqual(output.match(/\b(leader|follower)\b/g)?.sort(), ['follower', 'leader'], output);
+});
+
 test('the client sends Redis commands, in any database', async (t) => {
   const { start, client } = application(t);
   await start({});
