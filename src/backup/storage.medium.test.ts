@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
@@ -87,6 +88,16 @@ for (const [name, { start, skip }] of Object.entries(servers))
     const stranger = openStorage(server.url('a'), { env: { ...s3Env, AWS_SECRET_ACCESS_KEY: 'wrong' } });
     await assert.rejects(stranger.get('log/1'), { code: 'storage', message: /403.*check the credentials/ });
   });
+
+test('git sees no object of a backup, whether its directory is new or belongs to the user', async (t) => {
+  const project = mkdtempSync(join(tmpdir(), 'dcache-backup-'));
+  t.after(() => rmSync(project, { recursive: true }));
+  const git = (...args: string[]): string => execFileSync('git', args, { cwd: project, encoding: 'utf8' });
+  git('init', '--quiet');
+  mkdirSync(join(project, 'existing'));
+  for (const name of ['new', 'existing']) await open(pathToFileURL(join(project, name)).href).put('log/1', text('x'));
+  assert.equal(git('status', '--porcelain'), '');
+});
 
 test('S3 requests are repeated after a conflict, a limit of the rate, a server error and a lost connection', async (t) => {
   const s3 = await started(t, FakeS3.start());

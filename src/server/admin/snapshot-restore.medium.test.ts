@@ -325,6 +325,19 @@ test('a snapshot that exactly fills the memory limit is restored whole if its en
     }
 });
 
+test('a temporary key expires, unless its TTL would let the cache evict a collection that has none', async () => {
+  for (const eviction of ['none', 'volatile'] as const) {
+    const hasTtl = new Set<boolean>();
+    const inspect = (): undefined => {
+      for (const { key, expiresAtMs } of machine.store.scan({ limit: 10 }).entries)
+        if (fromUtf8(key).startsWith('dcache-restore-')) hasTtl.add(expiresAtMs !== 0);
+    };
+    const { machine, restore } = target(2_000, inspect, 100 * mebibyte, 0, eviction);
+    await restore.run(mixedStore(CollectionType.list, 1), false);
+    assert.deepEqual([...hasTtl], [eviction === 'none']);
+  }
+});
+
 test('a restore fails if clients have taken the room of entries that are never evicted', async () => {
   const values = Object.fromEntries(Array.from({ length: 40 }, (_, i) => [`k${i}`, { value: new Uint8Array(50_000) }]));
   for (const saved of [mixedStore(CollectionType.sortedSet, 1), read(file(values))]) {
