@@ -66,6 +66,10 @@ test('a line that mentions a setting takes effect, or causes a message with a li
       }
 });
 
+test('a setting whose value is on the line after its colon is an error', () => {
+  for (const value of ['a', '"a"']) assert.match(messagesOf(`Cache:\nDCACHE_ID:\n  ${value}`).join(), /line 2 is not/);
+});
+
 test('lines are counted across values that span several', () => {
   assert.match(messagesOf('A="a\n\nb"\n\nDCACHE_ID a').join(), /line 5 is not key=value/);
 });

@@ -20,7 +20,7 @@ export interface Dotenv {
   readonly quoted: ReadonlySet<string>;
 }
 
-const assignment = String.raw`[^\S\n]*(?:export[^\S\n]+)?[\w.-]+(?:[^\S\n]*=|:\s)`;
+const assignment = String.raw`[^\S\n]*(?:export[^\S\n]+)?[\w.-]+(?:[^\S\n]*=|:[^\S\n])`;
 const quotedValue = String.raw`\s*(["'\`])(?:\\\1|(?!\1)[^])*\1[^\S\n]*(?:#.*)?$`;
 /** Another program's `NAME:`, with its value on the next line. */
 const valueOnNextLine = String.raw`(?!DCACHE_)[\w.-]+:\n(?!${assignment}|.*DCACHE_).*`;
