@@ -35,11 +35,7 @@ export class EventFeed {
  * Subscribes to the hosting process's node events, starting from `sinceMs` and continuing until that node stops.
  * Connection errors and exceptions thrown by `onEvent` are ignored.
  */
-export function followEvents(
-  { port, key }: QuestionPort,
-  sinceMs: number,
-  onEvent: (event: NodeEvent) => void,
-): void {
+export function followEvents({ port, key }: QuestionPort, sinceMs: number, onEvent: (event: NodeEvent) => void): void {
   const socket = connect(port, '127.0.0.1').on('error', () => {});
   // Without the last word, a host of version 0.13.0 would stop enforcing its password.
   socket.write(`${key} events ${sinceMs} password\n`);

@@ -15,7 +15,10 @@ test('a process uses the node of its host also while that has no leader, but not
       socket.on('error', () => {}).once('data', () => socket.end(`${answer}\r\n`)),
     );
     await once(server.listen(0, '127.0.0.1'), 'listening');
-    const link = await connectToOwner({ address: `127.0.0.1:${(server.address() as AddressInfo).port}` } as Owner, undefined);
+    const link = await connectToOwner(
+      { address: `127.0.0.1:${(server.address() as AddressInfo).port}` } as Owner,
+      undefined,
+    );
     link?.close();
     server.close();
     assert.equal(link !== undefined, isLinked, answer);

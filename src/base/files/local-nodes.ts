@@ -9,8 +9,7 @@ import { join } from 'node:path';
 import { type Owner, readOwnerFile } from './data-directory.ts';
 
 /** The contents of a node's file in the registry. `questions` describes the node's query port. */
-export interface LocalNodeEntry
-  extends Pick<Owner, 'pid' | 'address' | 'questions' | 'passwordPort'> {
+export interface LocalNodeEntry extends Pick<Owner, 'pid' | 'address' | 'questions' | 'passwordPort'> {
   /** The address that the node's application uses, and its RPC address. */
   readonly otherAddresses?: readonly string[];
   readonly cwd: string;
@@ -89,9 +88,7 @@ async function readEntry(path: string): Promise<LocalNodeEntry | undefined> {
   const stats = await lstat(path).catch(() => undefined);
   if (!stats?.isFile() || stats.size > maxEntryBytes) return undefined;
   const entry = (await readOwnerFile(path)) as Partial<LocalNodeEntry> | undefined;
-  return Array.isArray(entry?.proofs)
-    ? (entry as LocalNodeEntry)
-    : undefined;
+  return Array.isArray(entry?.proofs) ? (entry as LocalNodeEntry) : undefined;
 }
 
 async function pathsIn(directory: string, namePrefix = ''): Promise<string[]> {

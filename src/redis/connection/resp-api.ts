@@ -57,17 +57,7 @@ export interface RespApiOptions
       | 'holdsCommands'
     >,
     Partial<
-      Pick<
-        RespServer,
-        | 'authorize'
-        | 'hold'
-        | 'firstClientId'
-        | 'role'
-        | 'portOf'
-        | 'disk'
-        | 'maxClients'
-        | 'faults'
-      >
+      Pick<RespServer, 'authorize' | 'hold' | 'firstClientId' | 'role' | 'portOf' | 'disk' | 'maxClients' | 'faults'>
     > {
   readonly whyLoading?: RespServer['whyLoading'] | undefined;
   /** The node's own cache, or the smaller `RespData` interface if an engine holds the data. */

@@ -1,13 +1,6 @@
 import { createHash, createHmac, randomUUID } from 'node:crypto';
 import { settingName } from '#base';
-import {
-  type Authorize,
-  allows,
-  DcacheError,
-  type Grant,
-  type HoldToken,
-  type Permission,
-} from '#protocol/commands';
+import { type Authorize, allows, DcacheError, type Grant, type HoldToken, type Permission } from '#protocol/commands';
 import { EncryptedHandles } from './session-handles.ts';
 import { readTokenFile, survivingLines, type TokenFile } from './token-file.ts';
 import type { TokenLine } from './token-line.ts';
