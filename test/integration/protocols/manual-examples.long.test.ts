@@ -63,7 +63,7 @@ test('the help has every flag in the tables of that page', async () => {
 
 test('its bcache example prints what its comments show', async () => {
   const example = blocksOf(goPage, 'js')[0]!;
-  const input = example.replace('dcache/bcache', 'bcache').replace('12345', `${await freePort()}`);
+  const input = example.replace('12345', `${await freePort()}`);
   const expected = [...example.matchAll(/^console\.log.*\/\/ (.*\n)/gm)].map(([, line]) => line).join('');
   const result = await run(process.execPath, ['--input-type=module'], { input, cwd: fileURLToPath(root) });
   assert.deepEqual(result, { code: 0, stdout: expected, stderr: '' });
