@@ -197,7 +197,7 @@ test("the manual's certificates pass strict verification, and its tokens fit int
   const script = [/```\n(openssl req -x509[^`]*)```/.exec(manual)![1], ...verify].join('\n');
   const { code, stderr } = await run('sh', ['-ec', script], { cwd: temporaryDirectory('dcache-manual-') });
   assert.equal(code, 0, stderr);
-  const generate = /^(.*) > tokens$/m.exec(manual)![1];
+  const generate = /^\(umask 077; (.*) > tokens\)$/m.exec(manual)![1];
   assert.match((await run('sh', ['-c', `for n in $(seq 20); do ${generate}; done`])).stdout, /^(\w{16,}\n){20}$/);
 });
 
@@ -269,7 +269,7 @@ test('unusable files, and unprotected listening on all addresses, are refused wi
     [['--auth-token-file', join(folder, 'nothing')], /--auth-token-file .*nothing cannot be read/],
     [
       ['--addr', '0.0.0.0:0'],
-      /binds to 0\.0\.0\.0, which other machines can reach, without TLS or tokens; .*--insecure/,
+      /binds to 0\.0\.0\.0, which other machines can reach, without authenticating its clients; .*--insecure/,
     ],
   ];
   for (const [args, message] of cases) {
