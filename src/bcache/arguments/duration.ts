@@ -4,7 +4,7 @@ import { ArgumentError, looksLikeSeconds, parseSize, show, toDurationMs } from '
 export type Duration = number | string;
 
 /** Maximum delay of a Node.js timer, in milliseconds. A longer timer fires immediately. */
-const maxTimerMs = 2 ** 31 - 1;
+export const maxTimerMs: number = 2 ** 31 - 1;
 /** The longest duration, about 31,700 years. Adding the current time must yield an integer below 2^53. */
 const maxDurationMs = 1e15;
 

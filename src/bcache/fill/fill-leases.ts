@@ -29,9 +29,6 @@ const replyMarginMs = 1_000;
 /** How many times a request is repeated within the time that a coordinator may stay silent. */
 const repeatsPerSilence = 4;
 
-/** The lease duration to use if the caller's timeout is unknown. */
-export const defaultLeaseMs: number = 30_000;
-
 /**
  * Lets one node at a time fill a key, which means running the `getOrSet` callback (the filler) to load its value. Each
  * key has a coordinator, the `owner`, that grants a lease for it. A refresh is a fill that replaces an existing value.

@@ -1,12 +1,12 @@
 import { AsyncResource } from 'node:async_hooks';
 import { type Clock, redactKey } from '#base';
+import { maxTimerMs } from '../arguments/duration.ts';
 import { fullKey, type Space } from '../core/memory/space.ts';
 import type { Stored } from '../core/record/entry.ts';
 import { CacheError } from '../errors.ts';
 import { Flight } from '../locks/flight.ts';
 import type { Host } from '../node/host.ts';
 import { withTimeout } from '../time/wait.ts';
-import { defaultLeaseMs } from './fill-leases.ts';
 import type { Fill, Sources, SourcesOptions } from './sources.ts';
 import { FillSpan } from './span.ts';
 
@@ -128,7 +128,7 @@ export class Flights {
     const staleEntry = isBackground ? this.#options.expiredOf(space.name, key) : undefined;
     // A background refresh has no caller to time it out, so it needs its own timer.
     const cancelTimeout = isBackground
-      ? this.#clock.after(Math.min(options.hardTimeoutMs, defaultLeaseMs), () =>
+      ? this.#clock.after(Math.min(options.hardTimeoutMs, maxTimerMs), () =>
           flight.abort(new CacheError('fill-timeout', `the refresh of '${redactKey(key)}' timed out`)),
         )
       : () => {};

@@ -1,3 +1,4 @@
+import { maxTimerMs } from '../arguments/duration.ts';
 import { deletionRecord } from '../core/deletions/deletions.ts';
 import type { Space } from '../core/memory/space.ts';
 import { type Change, ChangeKind, withdrawalTags } from '../core/record/change.ts';
@@ -13,7 +14,7 @@ import type { PreparedValue } from '../replica/replica.ts';
 import type { Tier } from '../tier/tier.ts';
 import type { Batch } from './batch.ts';
 import { FillCall } from './call.ts';
-import { defaultLeaseMs, type FillLeases, type LeaseResponse } from './fill-leases.ts';
+import type { FillLeases, LeaseResponse } from './fill-leases.ts';
 import { LeaseOutcome, LeaseWait } from './lease.ts';
 import type { FillDefaults, Filler } from './options.ts';
 import type { RefreshTarget, Retries, RetriesOptions } from './retries.ts';
@@ -172,7 +173,7 @@ export class Sources {
     const { space, key, options, batch } = fill;
     const { leases, waits } = this.#options;
     const { replica } = this.#host;
-    const leaseMs = Math.min(options.hardTimeoutMs, defaultLeaseMs);
+    const leaseMs = Math.min(options.hardTimeoutMs, maxTimerMs);
     const lock = { isFill: true, space: space.name, key };
     const requestLease = async (wait: LeaseWait): Promise<LeaseResponse> => {
       const owner = leases.ownerOf(space.name, key);

@@ -1,4 +1,5 @@
 import { type Clock, QueueMap } from '#base';
+import { maxTimerMs } from '../arguments/duration.ts';
 import { fullKey } from '../core/memory/space.ts';
 import type { PeerWatch } from './peer-watch.ts';
 
@@ -40,8 +41,6 @@ interface Queue<C> {
 /** A holder loses its lock after being unresponsive for this long, or for a quarter of its lease if that is shorter. */
 const silenceMs = 1_000;
 const slowLeaseFraction = 0.75;
-/** The maximum delay of a Node.js timer. */
-const maxTimerMs = 2 ** 31 - 1;
 
 /** How long the holder of a lock, or its coordinator, may be unresponsive. */
 export function maxSilenceMs(leaseMs: number): number {

@@ -1,4 +1,5 @@
 import { type Clock, raceTimer, realTimers, startSystemTimer } from '#base';
+import { maxTimerMs } from '../arguments/duration.ts';
 import { isSystemClock } from './waking-clock.ts';
 
 /**
@@ -76,6 +77,3 @@ export class KeepAlive {
     this.#timer = undefined;
   }
 }
-
-/** The maximum delay of a Node.js timer. */
-const maxTimerMs = 2 ** 31 - 1;
