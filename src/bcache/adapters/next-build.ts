@@ -27,6 +27,8 @@ export class NextBuild {
   readonly builtAtMs: number = 0;
   readonly #directory: string;
   readonly #revalidationSecret: string | undefined;
+  /** The paths for which `getStaticProps` returned `notFound` during the build. */
+  readonly #notFoundPaths: ReadonlySet<string> = new Set();
   readonly #replacedKeys = new Set<string>();
   /** Next.js's default handler class. Undefined until it is first needed, and null if it failed to load. */
   #FileCache: FileCache | null | undefined;
@@ -40,14 +42,23 @@ export class NextBuild {
     const deploymentId = process.env['NEXT_DEPLOYMENT_ID'] || config?.deploymentId || '';
     this.id = digestOf(`${buildId}:${deploymentId}`).slice(0, idLength);
     this.builtAtMs = statSync(this.#path('BUILD_ID')).mtimeMs;
+    const manifest = JSON.parse(this.#read('prerender-manifest.json') ?? '{}');
+    this.#notFoundPaths = new Set(manifest.notFoundRoutes);
     // The location of the secret that `res.revalidate()` sends depends on the version of Next.js.
-    const props = JSON.parse(this.#read('server/preview-props.json') ?? this.#read('prerender-manifest.json') ?? '{}');
+    const props = JSON.parse(this.#read('server/preview-props.json') ?? 'null') ?? manifest;
     this.#revalidationSecret = (props.preview ?? props).previewModeId;
   }
 
   /** Whether the request comes from `res.revalidate()` in the Pages Router. */
   isOnDemand({ _requestHeaders: headers }: NextSetup): boolean {
     return this.#revalidationSecret !== undefined && headers?.['x-prerender-revalidate'] === this.#revalidationSecret;
+  }
+
+  /** Whether the page did not exist at build time. */
+  wasNotFound(cacheKey: string): boolean {
+    // Recent versions of Next.js put the route and `/$` before the path. A page's key for `/` is `/index`.
+    const path = cacheKey.replace(/^.*?\/\$(?=\/)/, '');
+    return this.#notFoundPaths.has(path) || this.#notFoundPaths.has(path.replace(/^\/index(\/|$)/, '/'));
   }
 
   /** Reads a prerendered page with Next.js's default handler, because the file layout changes between versions. */

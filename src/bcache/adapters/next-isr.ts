@@ -54,16 +54,16 @@ export function nextIsrCacheHandler(source: NextCacheSource): new (context?: Nex
       const next = await stores;
       // The kind is optional. Only the keys of pages start with a slash.
       const isPage = context.kind === undefined ? cacheKey.startsWith('/') : !isBuildIndependent(context.kind);
-      const stored = isPage
-        ? await getOrCreatePages(next, this.#setup).get(this.#setup, cacheKey, context)
-        : next.entries.get(cacheKey);
-      if (stored === undefined) return null;
+      const pages = isPage ? getOrCreatePages(next, this.#setup) : undefined;
+      const miss = pages?.missOf(cacheKey) ?? null;
+      const stored = pages ? await pages.get(this.#setup, cacheKey, context) : next.entries.get(cacheKey);
+      if (stored === undefined) return miss;
       // On a new server, an entry can arrive before the revalidation of its tag.
       await next.synced;
       const allTags = [...stored.tags, ...(context.tags ?? []), ...(context.softTags ?? [])];
       if (isPage) allTags.push(pageTag(cacheKey));
       const freshness = next.tags.freshnessOf(allTags, stored.builtMs ?? stored.lastModified);
-      if (freshness === 'expired' || allTags.some((tag) => this.#setup.revalidatedTags?.includes(tag))) return null;
+      if (freshness === 'expired' || allTags.some((tag) => this.#setup.revalidatedTags?.includes(tag))) return miss;
       return freshness === 'stale' ? asStale(stored) : entryOf(stored);
     }
 

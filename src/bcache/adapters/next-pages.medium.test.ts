@@ -172,3 +172,24 @@ test("a handler on the application's cache does not use namespaces with common n
   assert.equal(await html(handler), 'prerendered');
   for (const namespace of own) assert.deepEqual([...namespace.keys()], ['own']);
 });
+
+test('a page that was not found in the build is rendered again whenever it has no entry', async () => {
+  const cache = await createCache({ maxKeys: 10 });
+  const directory = build('a');
+  writeFileSync(join(directory, '../prerender-manifest.json'), JSON.stringify({ notFoundRoutes: ['/', '/post'] }));
+  const handler = serve(cache, directory);
+  const expired = { lastModified: -1, value: null };
+  for (const key of ['/post', '/index', '/route-cache/PAGES/0a/$/post', '/route-cache/PAGES/0a/$/index']) {
+    assert.deepEqual(await handler.get(key), expired, key);
+    await handler.set(key, page('published'));
+    assert.equal(await html(handler, key), 'published');
+    evictAll(cache);
+    assert.deepEqual(await handler.get(key), expired, key);
+  }
+  await handler.set('/post', page('published'));
+  assert.deepEqual(
+    await new (nextIsrCacheHandler(cache))({ serverDistDir: directory, revalidatedTags: ['tag'] }).get('/post'),
+    expired,
+  );
+  assert.equal(await handler.get('/other'), null);
+});

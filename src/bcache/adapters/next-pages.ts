@@ -59,6 +59,14 @@ export class NextPages {
     return copy;
   }
 
+  /**
+   * Returns the result for a page that has no usable entry. After a miss, Next.js would trust its build that a page does not
+   * exist, although the page may have been published since. An expired entry makes it render the page instead.
+   */
+  missOf(cacheKey: string): { readonly lastModified: -1; readonly value: null } | null {
+    return this.#build.wasNotFound(cacheKey) ? { lastModified: -1, value: null } : null;
+  }
+
   async set(setup: NextSetup, cacheKey: string, entry: StoredEntry): Promise<void> {
     const { tags } = this.#next;
     const key = this.#keyOf(cacheKey);
