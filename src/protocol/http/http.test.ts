@@ -188,3 +188,10 @@ test('with the address of a listed key, no client reaches another key', () => {
     assert.equal(fromUtf8(many.keys[0]!), key, listed);
   }
 });
+
+test("Turborepo's team is accepted on its own paths only, and is no part of the key", () => {
+  for (const query of ['slug=shop', 'teamId=team_shop&slug=shop'])
+    assert.equal(keyOf(`/ci/v8/artifacts/c12?${query}`), 'ci/v8/artifacts/c12');
+  for (const target of ['/products?slug=shop', '/v8/artifacts/c12?slug=shop&tll=5s'])
+    refuses(() => parseHttpRequest('PUT', target, {}, defaultLimits), 'bad-argument', /has no parameter/);
+});

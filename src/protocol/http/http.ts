@@ -83,7 +83,8 @@ export function parseHttpRequest(method: string, target: string, headers: HttpHe
   if (!path.startsWith('/'))
     throw new DcacheError('bad-argument', `the request target ${JSON.stringify(target.slice(0, 80))} is not a path`);
   const keyParameter = path === '/' && search !== '' ? splitKey(search) : undefined;
-  const queryText = keyParameter?.query ?? search;
+  const queryText =
+    keyParameter?.query ?? (search !== '' && path.includes(turborepoPath) ? withoutTeam(search) : search);
   const query = queryText === '' ? noParameters : parseQueryCached(method, queryText);
   const key = decodeKey(keyParameter?.key ?? path.slice(1));
   if (key.length === 0 && method === 'GET')
@@ -154,6 +155,18 @@ function splitKey(query: string): { readonly key: string; readonly query: string
   if (at === -1) return undefined;
   const [key] = parts.splice(at, 1) as [string];
   return { key: key.slice('key='.length).replaceAll('+', ' '), query: parts.length === 0 ? '' : `?${parts.join('&')}` };
+}
+
+/** The part of a path that identifies a request of Turborepo's remote cache API. */
+const turborepoPath = '/v8/artifacts/';
+
+/** Removes the team, which Turborepo must send. The path before `turborepoPath` separates teams instead. */
+function withoutTeam(search: string): string {
+  const parts = search
+    .slice(1)
+    .split('&')
+    .filter((part) => !/^(slug|teamId)=/.test(part));
+  return parts.length === 0 ? '' : `?${parts.join('&')}`;
 }
 
 /** Parses `?add=5`, with an optional `ttl` for a new entry, or `?touch=10m`. */
