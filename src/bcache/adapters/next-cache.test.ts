@@ -40,6 +40,19 @@ test('a new server stops waiting for a silent peer after 5 seconds', async (cont
   assert.deepEqual(states, [false, true]);
 });
 
+test('the time that a handler needs to open its cache counts toward the 5 seconds', async (context) => {
+  const [hub, clock] = [new MemoryHub(), new HandClock()];
+  const old = await createCache({ clock, bus: hub.bus('old') });
+  context.mock.method(hub, 'deliver', () => {});
+  const starting = openNextCache({ clock, bus: hub.bus('new') });
+  await setImmediate();
+  clock.pass(1_000);
+  const { synced } = await starting;
+  clock.pass(4_000);
+  assert.equal(await Promise.race([synced.then(() => true), setImmediate(false)]), true);
+  await old.close({ timeout: 0 });
+});
+
 test('a new server keeps more revalidations than maxKeys without fetching them again', async () => {
   const hub = new MemoryHub();
   const options = { maxKeys: 10, clock: new HandClock(), namespaces: { 'next:own': { maxKeys: 20 } } };

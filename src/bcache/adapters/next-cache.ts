@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { checkKnownOptions } from '#base';
+import { checkKnownOptions, systemClock } from '#base';
 import type { Namespace } from '../api/namespace.ts';
 import { type Duration, exactMs } from '../arguments/duration.ts';
 import { Cache } from '../cache.ts';
@@ -63,14 +63,14 @@ function isCache(source: NextCacheSource): source is Namespace<unknown> {
 const maxSyncWaitMs = 5_000;
 
 /** Opens the tags before it waits for the node, because their limit can make it fetch them from its peers again. */
-async function adopt(cache: Namespace<unknown>): Promise<NextCache> {
+async function adopt(cache: Namespace<unknown>, waitedMs = 0): Promise<NextCache> {
   const tags = new NextTags(cache);
   // Only the root namespace has `ready`.
   const { options, ready } = cache['driver'];
   return {
     cache,
     tags,
-    synced: withTimeout(options.clock, maxSyncWaitMs, ready).then(
+    synced: withTimeout(options.clock, Math.max(0, maxSyncWaitMs - waitedMs), ready).then(
       () => {},
       () => {},
     ),
@@ -100,8 +100,10 @@ async function open(source: CacheOptions): Promise<NextCache> {
   const localOptions = Object.entries(source).filter(([name]) => !(name in networkOptionNames || name === 'bus'));
   // The peers' revalidations arrive while the cache opens, so their limit must be set before that.
   const openTags = (starting: Cache): NextTags => new NextTags(starting.namespace('next'));
+  const clock = source.clock ?? systemClock;
+  const startMs = clock.monotonicMs();
   const root = await Cache.open(isNextWorker() ? Object.fromEntries(localOptions) : source, openTags);
-  return adopt(root.namespace('next'));
+  return adopt(root.namespace('next'), clock.monotonicMs() - startMs);
 }
 
 /**
