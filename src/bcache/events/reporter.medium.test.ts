@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { createServer } from 'node:net';
 import { afterEach, type TestContext, test } from 'node:test';
 import type { JoinReason } from '#serf';
-import { freePort, until } from '#testing';
+import { freePort, HandClock, until } from '#testing';
 import { type Cache, createCache } from '../cache.ts';
 import { joinFailureMessage } from '../net/join-fault.ts';
 import type { CacheOptions } from '../options.ts';
@@ -129,4 +129,24 @@ test('if a program stores the frozen object that it has read, a single warning s
     /unchanged-value.*set\("s"\).*copy: 'clone'/,
   );
   await cache.close();
+});
+
+test('each class that cannot be cached has one warning, up to a limit', async (context) => {
+  const warnings = warningsOf(context);
+  const clock = new HandClock();
+  const cache = await createCache({ clock });
+  clock.pass(3_000);
+  for (let i = 0; i < 60; i++) {
+    const name = `Row${i >> 1}`;
+    const Row = {
+      [name]: class {
+        save() {}
+      },
+    }[name]!;
+    await cache.getOrSet(`k${i}`, () => ({ [`field${i}`]: new Row() }));
+  }
+  assert.deepEqual(
+    warnings.map(({ message }) => /Row\d+/.exec(message)?.[0]),
+    Array.from({ length: 20 }, (_, i) => `Row${i}`),
+  );
 });

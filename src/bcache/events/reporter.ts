@@ -22,6 +22,8 @@ export interface ReportFields {
 /** How long startup errors are held back, so that the application can add a listener and other nodes can appear. */
 const startupDelayMs = 2_000;
 const maxStartupErrors = 100;
+/** Limits the warnings about values that cannot be cached, because a codec can put anything into its messages. */
+const maxUncacheableKinds = 20;
 /** Errors that the application's developer can fix, and that therefore deserve a process warning. */
 const warnedCodes: ReadonlySet<unknown> = new Set<CacheErrorCode>([
   'join-failed',
@@ -42,6 +44,7 @@ export class Reporter {
   readonly #options: ReporterOptions;
   /** The codes of the warnings issued so far, or the messages in the case of mistaken calls. */
   readonly #issuedWarnings = new Set<unknown>();
+  #uncacheableKinds = 0;
   #isStarted = false;
   #hasWarnedOfStall = false;
   /** Startup errors that have not been emitted yet. */
@@ -166,11 +169,14 @@ export class Reporter {
     return this.#options.events.listenerCount('error') > 0 || this.#options.logger !== silentLogger;
   }
 
-  /** Warns once for each code. */
+  /** Warns once for each code, and for each kind of value that cannot be cached. */
   #warnOnce(error: Error, details = ''): void {
     const code = codeOf(error) as string;
-    if (this.#issuedWarnings.has(code)) return;
-    this.#issuedWarnings.add(code);
+    // The path before the kind of value differs from row to row.
+    const subject = code === 'not-cloneable' ? error.message.replace(/^the value.* is (?=an? )/s, '') : code;
+    if (this.#issuedWarnings.has(subject) || (subject !== code && ++this.#uncacheableKinds > maxUncacheableKinds))
+      return;
+    this.#issuedWarnings.add(subject);
     warn(code, error.message + details);
   }
 }
