@@ -41,6 +41,7 @@ export type { ReadyOptions } from './node/ready.ts';
 export type { CacheOptions } from './options.ts';
 export { RateCounters } from './rate-limit/counters.ts';
 export { type RateLimit, RateLimiter, type RateLimiterOptions } from './rate-limit/limiter.ts';
+export type { Mark } from './replica/mark.ts';
 export { Replica } from './replica/replica.ts';
 export type { ReplicaOptions } from './replica/replica-options.ts';
 export type { KeyvStore } from './tier/store.ts';

@@ -8,6 +8,7 @@ import { CacheError } from '../errors.ts';
 import type { Events } from '../events/events.ts';
 import { checkTags, type FillDefaults, resolveFill, type SetOptions, setOptionNames } from '../fill/options.ts';
 import type { Driver } from '../node/driver.ts';
+import { Mark } from '../replica/mark.ts';
 import type { Replica } from '../replica/replica.ts';
 import { afterOptionsError, rejectExtraArgument, warnAboutPattern } from './mistaken-calls.ts';
 import {
@@ -117,10 +118,14 @@ export class MemoryNamespace<V> {
         `cannot store undefined for '${redactKey(key)}', because undefined means a cache miss; use null instead`,
       );
     const writeOptions = this.#resolveWriteOptions(options);
+    const since = typeof options === 'object' ? options.since : undefined;
+    if (since !== undefined && !(since instanceof Mark && since.isFrom(this.#driver.replica.replicator)))
+      throw new ArgumentError("since must be a result of this cache's mark()");
     if (typeof value === 'object' && !Object.isExtensible(value)) this.#warnIfUnchanged(key, value);
     try {
       this.#mutate((replica) => {
         if (writeOptions.ttlMs <= 0) replica.delete(this.#space, key);
+        else if (since !== undefined) replica.setSince(this.#space, key, value, writeOptions, since);
         else replica.set(this.#space, key, value, writeOptions);
       });
     } catch (error) {
@@ -128,6 +133,17 @@ export class MemoryNamespace<V> {
       throw error;
     }
     return this;
+  }
+
+  /**
+   * Returns the present moment. Call it before you read a value from its source, and pass it to `set` as `since`. One
+   * mark serves any number of keys and namespaces.
+   */
+  mark(): Mark {
+    this.checkOpen();
+    this.#driver.advance();
+    const { replicator, store } = this.#driver.replica;
+    return new Mark(replicator, store.deletions.mark());
   }
 
   /**

@@ -2,10 +2,11 @@ import { ArgumentError, checkKnownOptions, type Known, show } from '#base';
 import { checkWellFormed } from '../arguments/argument.ts';
 import { type Duration, type OnSeconds, toSpanMs, toTimerMs, toTtlMs } from '../arguments/duration.ts';
 import type { FillOutcome } from '../locks/flight.ts';
+import type { Mark } from '../replica/mark.ts';
 import { detachedCopy } from '../value/own-text.ts';
 
 /** Options for storing a value. */
-export interface SetOptions {
+export interface ValueOptions {
   /**
    * How long the value stays fresh. 0 or less deletes the key. Defaults to the cache's `ttl`, or no expiry if that is
    * not set.
@@ -20,7 +21,15 @@ export interface SetOptions {
   readonly tags?: readonly string[] | undefined;
 }
 
-export interface FillOptions extends SetOptions {
+export interface SetOptions extends ValueOptions {
+  /**
+   * A result of `mark()` from before the value was read from its source. The value is dropped if its key was written or
+   * deleted since then, or if the mark is older than `deletionDelay`.
+   */
+  readonly since?: Mark | undefined;
+}
+
+export interface FillOptions extends ValueOptions {
   /** Shortens the TTL by a random amount up to this duration, so that values stored together do not expire together. */
   readonly jitter?: Duration | undefined;
   /**
@@ -111,7 +120,7 @@ const maxTagLength = 1024;
 const timeoutRange = { minMs: 0, mayBeInfinite: true };
 const hardTimeoutRange = { minMs: 1, mayBeInfinite: true };
 
-export const setOptionNames: Known<SetOptions> = { ttl: true, grace: true, tags: true };
+export const setOptionNames: Known<SetOptions> = { ttl: true, grace: true, tags: true, since: true };
 export const defaultOptionNames: Known<DefaultOptions> = {
   ttl: true,
   grace: true,

@@ -10,7 +10,7 @@ import type { Activities } from '../locks/activities.ts';
 import { type FillOutcome, type FillResult, type Flight, Uncacheable } from '../locks/flight.ts';
 import type { DeadlockDetector } from '../locks/waits.ts';
 import type { Host } from '../node/host.ts';
-import type { PreparedValue } from '../replica/replica.ts';
+import { minFillMs, type PreparedValue } from '../replica/replica.ts';
 import type { Tier } from '../tier/tier.ts';
 import type { Batch } from './batch.ts';
 import { FillCall } from './call.ts';
@@ -31,8 +31,6 @@ export interface SourcesOptions extends RetriesOptions {
 const never = (): boolean => false;
 /** The weight of the latest filler duration in the moving average. */
 const latestFillWeight = 1 / 8;
-/** A duration above 0 marks a value as this node's fill, which it may have to withdraw (`withdraw.ts`). */
-const minFillMs = 1e-6;
 
 /** One call of `getOrSet`. */
 export interface Fill<V> {

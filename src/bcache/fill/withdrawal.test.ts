@@ -73,6 +73,22 @@ for (const mode of ['replicate', 'invalidate'] as const) {
       assert.equal(values(), '---');
     });
 
+    test(`${method} drops a marked value, whether it arrives before or after the set (${mode})`, async (context) => {
+      for (const arrivesFirst of [true, false]) {
+        const { clocks, f, w, hold, release, values } = await startPool(context, mode);
+        hold('fw', 'ft', 'wf', 'tf');
+        clocks.f.stand(200);
+        const since = f.mark();
+        remove(w);
+        await turn(10);
+        if (arrivesFirst) await release('wf');
+        f.set('k', 'old', { tags: ['tag'], since });
+        assert.equal(values(), arrivesFirst ? '---' : 'old--');
+        await release();
+        assert.equal(values(), '---');
+      }
+    });
+
     test(`${method} stops a running fill, although an earlier one has a higher stamp (${mode})`, async (context) => {
       const { clocks, w, t, hold, beginFill, release, values } = await startPool(context, mode);
       hold('tw');
@@ -183,4 +199,16 @@ test('in invalidate mode, a withdrawal spares the value of a peer, but hides the
   // The store is still as it was before the withdrawal.
   for (const [key, text] of withFill) store.data.set(key, text);
   assert.equal(await t.async.get('k'), undefined);
+});
+
+test("a deletion drops a marked value, although a peer's later value hides the deletion", async (context) => {
+  const { clocks, f, w, t, hold, release } = await startPool(context, 'replicate');
+  hold('wf', 'wt');
+  w.delete('k');
+  clocks.t.stand(100);
+  t.set('k', 'new');
+  await turn(10);
+  const since = f.mark();
+  await release('wf');
+  assert.equal(f.set('k', 'old', { since }).get('k'), 'new');
 });

@@ -26,6 +26,7 @@ import { CacheError } from '../errors.ts';
 import { createPolicy } from '../eviction/policies.ts';
 import { type Copier, createCopier } from '../value/copy.ts';
 import { detachedCopy } from '../value/own-text.ts';
+import type { Mark } from './mark.ts';
 import type { ReplicaOptions } from './replica-options.ts';
 
 export interface WriteOptions {
@@ -57,6 +58,8 @@ const sharedTombstones = 65_536;
 
 /** The fill duration of a value that did not come from a filler. */
 const noFillMs = 0;
+/** A duration above 0 marks a value as this node's fill, which it may have to withdraw (`withdraw.ts`). */
+export const minFillMs = 1e-6;
 
 /** Maximum number of parts of a counter. A record has space for 1,024 tags. */
 const maxParts = 500;
@@ -189,6 +192,19 @@ export class Replica {
       { stamp, dot: stamp, origin: this.replicator.origin },
       noFillMs,
     );
+  }
+
+  /** Like `set`, but stores the value as a fill that began at `mark`, so that every later change of the key wins. */
+  setSince(space: Space, key: string, value: unknown, options: WriteOptions, mark: Mark): void {
+    const cacheValue = this.hold(key, value);
+    this.store.requireRoomFor(space);
+    const { deletions, entries } = this.store;
+    if (deletions.mayHaveLearnedAfter(mark.sequence, mark.atMs, space, key, options.tags ?? noTags)) return;
+    // Peers would take a second value with this stamp for a renewal of the first.
+    const slot = space.index.find(key);
+    if (slot >= 0 && entries.stampAt(slot) === mark.stamp) return;
+    if (space.mode === 'replicate') this.replicator.vouch(mark.updates);
+    this.fillHeld(space, key, cacheValue, options, mark.stamp, Math.max(this.#monotonicMs - mark.atMs, minFillMs));
   }
 
   /** Watches a key while its filler runs, so that other keys' tombstones do not cause the result to be rejected. */

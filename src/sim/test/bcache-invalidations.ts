@@ -7,6 +7,13 @@ interface Row {
   confirmed: number;
 }
 
+interface Variant {
+  /** The code of the third node. That node only reads, because 0.13.0 withdraws no fills. */
+  readonly released?: typeof createCache;
+  /** Whether readers call `get`, the query and a marked `set`, instead of `getOrSet`. */
+  readonly usesMarks?: boolean;
+}
+
 const activeMs = 400;
 /** The busy rows are replaced at this interval, so that later writes do not hide the result of a race. */
 const rowLifeMs = 40;
@@ -24,13 +31,14 @@ export class Invalidations {
   readonly #released: typeof createCache | undefined;
   readonly #rows = new Map<string, Row>();
   readonly #faults: string[] = [];
+  readonly #usesMarks: boolean;
   #endMs = 0;
 
-  /** The third node runs `released`, if it is given. That node only reads, because 0.13.0 withdraws no fills. */
-  constructor(seed: number, create: typeof createCache, released?: typeof createCache) {
+  constructor(seed: number, create: typeof createCache, { released, usesMarks = false }: Variant = {}) {
     const pool = new Pool(seed);
     this.#pool = pool;
     this.#released = released;
+    this.#usesMarks = usesMarks;
     const mode = pool.pick(['replicate', 'invalidate']);
     this.#options = { create, store: pool.pick(['none', 'conditional']), rows: { mode }, aheadMs: 0 };
   }
@@ -73,7 +81,12 @@ export class Invalidations {
         await time.sleep(this.#pool.below(2));
         return { version };
       };
-      const value = fills ? await rows.getOrSet(key, query, { ttl: '1h', tags: [key] }) : rows.get(key);
+      const options = { ttl: '1h', tags: [key] } as const;
+      const value = fills && !this.#usesMarks ? await rows.getOrSet(key, query, options) : rows.get(key);
+      if (fills && value === undefined) {
+        const since = rows.mark();
+        rows.set(key, await query(), { ...options, since });
+      }
       if (value !== undefined && value.version < confirmed)
         this.#faults.push(`${machine.id} has read version ${value.version} of ${key} after ${confirmed} was confirmed`);
     }

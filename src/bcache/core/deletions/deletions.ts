@@ -28,6 +28,8 @@ export interface Candidate {
 const maxTagsForFills = 65_536;
 /** The memory limit of the full tombstones in all namespaces. */
 const maxBytes = 16 * 2 ** 20;
+/** The size of the table of learned deletions. A collision only drops a marked value. */
+const learnedRows = 65_536;
 /** The estimated memory of a tombstone and its key or tag. */
 const bytesOf = (name: string): number => 200 + 2 * name.length;
 
@@ -45,6 +47,8 @@ export class Deletions {
   #trimmedSequence = 0;
   /** The estimated memory of the full tombstones. Invariant: at most `maxBytes`. */
   #bytes = 0;
+  /** By key hash, the `sequence` at which a peer's deletion last arrived. It exists only after the first mark. */
+  #learned: Float64Array | undefined;
 
   /** `hashedCapacity` is the hashed table's capacity, and `delayMs` is how long full tombstones are kept. */
   constructor(hashedCapacity: number, delayMs: number, now: () => number, spaces: () => Iterable<Space>) {
@@ -118,10 +122,26 @@ export class Deletions {
     return someTag(space, key, tags, (tag) => isNewer(space.invalidated.get(tag)));
   }
 
-  /** Lets the running fills see a peer's deletion, even if a tombstone or a value with a higher stamp hides it. */
+  /** Returns `lastSequence` for a mark. Unlike a fill, a mark has no key, so all keys are watched from now on. */
+  mark(): number {
+    this.#learned ??= new Float64Array(learnedRows);
+    return this.#lastSequence;
+  }
+
+  /** Like `hasLearnedAfter`, for a mark from the time `atMs`. It is also true if the node can no longer tell. */
+  mayHaveLearnedAfter(sequence: number, atMs: number, space: Space, key: string, tags: readonly string[]): boolean {
+    if (atMs <= this.beforeMs || sequence < this.#trimmedSequence) return true;
+    const keySequence = this.#learned![keyHash(space.name, key) % learnedRows]!;
+    return keySequence > sequence || this.hasLearnedAfter(sequence, space, key, tags);
+  }
+
+  /** Lets fills and marks see a peer's deletion, even if a tombstone or a value with a higher stamp hides it. */
   noteLearned(space: Space, { kind, key }: Change): void {
-    if (kind === ChangeKind.delete) this.hashedTombstones.fills.deleted(keyHash(space.name, key));
-    else if (kind === ChangeKind.clear) space.cleared &&= this.#createTombstone(space.cleared);
+    if (kind === ChangeKind.delete) {
+      const hash = keyHash(space.name, key);
+      this.hashedTombstones.fills.deleted(hash);
+      if (this.#learned !== undefined) this.#learned[hash % learnedRows] = ++this.#lastSequence;
+    } else if (kind === ChangeKind.clear) space.cleared &&= this.#createTombstone(space.cleared);
     else {
       const tombstone = space.invalidated.get(key);
       if (tombstone !== undefined) this.#add(space.invalidated, key, this.#createTombstone(tombstone));
