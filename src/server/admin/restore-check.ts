@@ -1,4 +1,4 @@
-import { settingName } from '#base';
+import { settingAdvice } from '#base';
 import { DcacheError, hasTypePrefix, isLibrariesKey, maxTypePrefixBytes } from '#protocol/commands';
 import { canBeFull, type Entry, type EvictionPolicy, hasExpired, type Store } from '#store';
 
@@ -39,7 +39,11 @@ export async function checkSnapshotFits(snapshot: Store, limits: RestoreLimits):
   const oversized = (): DcacheError =>
     tooLarge(
       `the snapshot has a value above the limit of ${maxValueBytes} bytes`,
-      `raise ${settingName('max-value-bytes')} on all nodes`,
+      settingAdvice(
+        'max-value-bytes',
+        (name) => `raise ${name} on all nodes`,
+        'restore it to a server with a higher limit',
+      ),
     );
   if (!canBeFull(eviction)) return;
   snapshot.setEviction(eviction);

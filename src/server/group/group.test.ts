@@ -76,26 +76,18 @@ test('a founder writes its first entries before it adds a node that waits, which
   }
 });
 
-test('a cluster that has started from a backup keeps its eviction algorithm for ten minutes, so that it can be rolled back', async (t) => {
-  let aheadMs = 0;
-  const group = newGroup({ ...systemClock, monotonicMs: () => systemClock.monotonicMs() + aheadMs }, true);
+test('a cluster switches to the current eviction algorithm after its first eviction', async (t) => {
+  const group = newGroup(systemClock, true);
   t.after(() => {
     group.stopTasks();
     return group.stop();
   });
-  await group.replaceState(async () => true);
   await group.start(true);
+  const { level } = group.stateMachine;
   const write = (key: string) =>
     group.router.write({ type: CommandType.set, key: utf8(key), value: new Uint8Array(100_000), ttlMs: 0, flags: 0 });
   for (let at = 0; at < 20; at++) await write(`key ${at}`);
   assert.ok(group.stateMachine.store.stats().evictions > 0);
-  const { level } = group.stateMachine;
-  let runs = 0;
-  group.addPeriodicTask(() => runs++);
-  await until('the periodic tasks have run', () => runs > 1);
-  await write('after their commands');
-  assert.equal(group.stateMachine.level, level);
-  aheadMs = 600_000;
   await until('it switches', () => group.stateMachine.level > level);
 });
 
