@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { test } from 'node:test';
 
 interface Manifest {
-  readonly exports: Readonly<Record<string, string | { readonly types: string }>>;
+  readonly exports: Readonly<Record<string, string | { readonly types: { readonly default: string } }>>;
   readonly typesVersions: { readonly '*': Readonly<Record<string, readonly string[]>> };
 }
 
@@ -13,5 +13,5 @@ test('TypeScript finds the types of each entry point without `exports`', async (
   const { exports, typesVersions } = JSON.parse(text) as Manifest;
   for (const [entry, target] of Object.entries(exports))
     if (entry !== '.' && typeof target === 'object')
-      assert.deepEqual(typesVersions['*'][entry.slice(2)], [target.types], entry);
+      assert.deepEqual(typesVersions['*'][entry.slice(2)], [target.types.default], entry);
 });

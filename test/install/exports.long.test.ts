@@ -30,7 +30,7 @@ async function exportsOf(folder: string, name: string): Promise<[entry: string, 
     const values = Object.keys(await import(pathToFileURL(join(folder, code)).href));
     const required = exports[entry].require && createRequire(import.meta.url)(join(folder, exports[entry].require));
     for (const value of required ? values : []) assert.ok(value in required, `require of ${entry} lacks ${value}`);
-    const onlyTypes = declaredIn(join(folder, types)).filter((one) => !values.includes(one));
+    const onlyTypes = declaredIn(join(folder, types.default)).filter((one) => !values.includes(one));
     found.push([name + entry.slice(1), [...values, ...onlyTypes.map((one) => `${one}?`)]]);
   }
   return found;

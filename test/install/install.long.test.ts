@@ -189,7 +189,9 @@ test('a strict TypeScript program compiles with the package, as an ES module and
     },
   });
   const compiler = join(root, 'node_modules', '.bin', 'tsc');
-  for (const file of ['a.mts', 'a.cts']) await writeFile(join(app, file), text);
+  await writeFile(join(app, 'a.cts'), text);
+  const defaultImport = "// @ts-expect-error The ES module has no default export.\nimport missing from 'dcache';";
+  await writeFile(join(app, 'a.mts'), `${text}${defaultImport}`);
   for (const [module, resolution, files] of [
     ['node16', 'node16', ['a.mts', 'a.cts']],
     ['nodenext', 'nodenext', ['a.mts', 'a.cts']],

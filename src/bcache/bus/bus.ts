@@ -55,8 +55,8 @@ export interface BusMember {
 }
 
 /**
- * The protocol version that this node supports. Members with a version below `minProtocol`, which release 0.13.0 has, are
- * rejected.
+ * The protocol version that this node supports. `minProtocol` is the version of release 0.13.0, and members with an older
+ * version are rejected.
  */
 export const busProtocol = 6;
 /** The first version in which a node on a Redis bus announces its database. */

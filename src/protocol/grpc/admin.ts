@@ -74,10 +74,6 @@ export interface NodeStatus {
   /** Nodes with the same applied index have the same hash. */
   readonly stateHash: string;
   readonly servers: readonly ServerInfo[];
-  /**
-   * Peers whose connections are unencrypted despite a shared key, because they run an old version. Absent if there are
-   * none.
-   */
 }
 
 /** Entry counts from a restore. */
