@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Serf } from '#serf';
 import { freePort, until } from '#testing';
+import { minProtocol } from '../bus/bus.ts';
 import { createCache } from '../cache.ts';
 
 test('a member that gossip knows, but whose stream port is closed, leads to a warning that names the port', {
@@ -16,7 +17,7 @@ test('a member that gossip knows, but whose stream port is closed, leads to a wa
     name: 'p',
     bind: '127.0.0.1:0',
     label: 'bcache/bcache',
-    tags: { bcache_port: `${port}`, bcache_protocol: '3' },
+    tags: { bcache_port: `${port}`, bcache_protocol: `${minProtocol}` },
   });
   await peer.start();
   const cache = await createCache({ listen: '127.0.0.1:0', peers: [peer.address] });

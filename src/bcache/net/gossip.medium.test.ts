@@ -4,6 +4,7 @@ import { createServer } from 'node:net';
 import { test } from 'node:test';
 import { Serf } from '#serf';
 import { freePort, until } from '#testing';
+import { minProtocol } from '../bus/bus.ts';
 import { type Cache, createCache } from '../cache.ts';
 import { CacheError } from '../errors.ts';
 import type { CacheOptions } from '../options.ts';
@@ -136,7 +137,7 @@ test('if the only peer of a node leaves before it has sent its state, the node i
   const silent = createServer(() => {});
   await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve));
   const { port } = silent.address() as { port: number };
-  const tags = { bcache_port: `${port}`, bcache_protocol: '4' };
+  const tags = { bcache_port: `${port}`, bcache_protocol: `${minProtocol}` };
   const peer = new Serf({ name: 'p', bind: '127.0.0.1:0', label: 'bcache/bcache', tags });
   await peer.start();
   const cache = await createCache({ listen: '127.0.0.1:0', peers: [peer.address] });
