@@ -1,6 +1,6 @@
 import { type Change, ChangeKind, isWithdrawal } from '../core/record/change.ts';
 import type { Host } from '../node/host.ts';
-import { readRecord, writeRecord } from './record.ts';
+import { headLengthOf, readRecord, writeRecord } from './record.ts';
 import type { GuardedStore, StoreEntry } from './store.ts';
 import { holdsCounter, winnerOf } from './winner.ts';
 import type { PendingWrite } from './write-queue.ts';
@@ -43,6 +43,8 @@ export class Merger {
     const toUpdate = (write: PendingWrite) => ({
       name: write.storeKey,
       isDeletion: write.change.kind !== ChangeKind.set,
+      // Only a counter needs the stored value. For other records, the versions decide.
+      headLength: holdsCounter(write.change) ? undefined : headLengthOf(write.change),
       merge: (text: string | undefined) => this.#entryFor(write, text),
     });
     if (store.isConditional && (await store.update(writes.map(toUpdate)))) return;
@@ -90,7 +92,7 @@ export class Merger {
 
   /** Returns the record that must replace the stored text, or undefined if that text stays. */
   #winnerOver({ change, clockOffsetMs }: PendingWrite, text: unknown): Change | undefined {
-    const stored = readRecord(text);
+    const stored = readRecord(text) ?? readRecord(text, /* isHeadOnly */ true);
     if (stored?.space !== change.space || stored.key !== change.key) return change;
     const { host, visible } = this.#options;
     const join = (counter: Change, other: Change): Change => {

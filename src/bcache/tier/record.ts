@@ -26,17 +26,24 @@ export function writeRecord(change: Change): string {
   return version + Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64');
 }
 
+/** Returns a length of text that includes the version of any record of this key, and leaves room for its tags. */
+export function headLengthOf({ space, key }: Change): number {
+  // A character takes at most three bytes, which are four characters in base64.
+  return 16 * 1024 + 4 * (space.length + key.length);
+}
+
 /**
  * Parses a stored record, or returns undefined if another program or a later version wrote it. The value is a view of a
- * larger buffer, so decode it instead of keeping it.
+ * larger buffer, so decode it instead of keeping it. With `isHeadOnly`, the text may be cut off, and the record has no
+ * tags and no value.
  */
-export function readRecord(text: unknown): Change | undefined {
+export function readRecord(text: unknown, isHeadOnly = false): Change | undefined {
   if (typeof text !== 'string' || text[0] !== version) return undefined;
   try {
     const reader = new ByteReader(Buffer.from(text.slice(1), 'base64'));
     const origin = reader.text();
-    const change = readChange(reader, { dot: 0, space: undefined }, origin);
-    reader.end();
+    const change = readChange(reader, { dot: 0, space: undefined }, origin, isHeadOnly);
+    if (!isHeadOnly) reader.end();
     return change;
   } catch {
     return undefined;

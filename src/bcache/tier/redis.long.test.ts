@@ -170,12 +170,21 @@ test('Redis merges writes by version, and still deletes if it is full or denies 
   );
   assert.deepEqual([ttlsMs[0], ttlsMs[1]! > 100_000, ttlsMs[2]! > 0 && ttlsMs[2]! <= 100_000], [-1, true, true]);
 
-  // Together, these values exceed the reply of one script.
-  const largeKeys = keys.slice(0, 8);
-  await cache.setMany(largeKeys.map((key) => [key, 'x'.repeat(400_000)])).flush();
+  // Together, the heads of these values exceed the reply of one script.
+  const largeKeys = [...keys.slice(0, 80), '€'.repeat(8_000)];
+  await cache.setMany(largeKeys.map((key) => [key, 'x'.repeat(100_000)])).flush();
+  await (await start(new HandClock())).setMany(largeKeys.map((key) => [key, 'old'])).close();
+  const lengthsOfLarge = async (): Promise<Set<number>> => {
+    await using restarted = await start();
+    return new Set([...(await restarted.async.getMany(largeKeys)).values()].map(({ length }) => length));
+  };
+  assert.deepEqual(await lengthsOfLarge(), new Set([100_000]));
+  await redis.ask('CONFIG', 'RESETSTAT');
   cache.deleteMany(largeKeys);
   await cache.flush();
-  for (const key of largeKeys) assert.ok(Number(await redis.ask('STRLEN', `bcache::${key}`)) < 200, key);
+  const sentBytes = Number(/total_net_output_bytes:(\d+)/.exec(await redis.ask('INFO', 'stats'))![1]);
+  assert.ok(sentBytes < 2_000_000, `Redis has sent ${sentBytes} bytes`);
+  assert.deepEqual(await lengthsOfLarge(), new Set());
 
   await redis.ask('CONFIG', 'SET', 'maxmemory', '1');
   cache.delete('a');
@@ -188,4 +197,8 @@ test('Redis merges writes by version, and still deletes if it is full or denies 
   await cache.flush();
   assert.deepEqual([await readAll(), await redis.ask('EXISTS', 'bcache::b')], [['plain', 'plain'], '0']);
   assert.match(warnings.join('\n'), /^the second-tier store denies scripts[^\n]*$/);
+
+  await redis.ask('ACL', 'SETUSER', 'default', '+@scripting', '-getrange');
+  await (await start()).set('b', 'plain').close();
+  assert.deepEqual([await readAll(), warnings.length], [['plain', 'plain', 'plain'], 2]);
 });

@@ -40,6 +40,8 @@ export interface Update {
   readonly name: string;
   /** What the key probably holds. Default nothing. */
   readonly expected?: string | undefined;
+  /** If given, the store may compare only this many characters of its text, and pass only those to `merge`. */
+  readonly headLength?: number | undefined;
   /** Whether deleting the key is better than failing, if the store is full. */
   readonly isDeletion?: boolean;
   /** Returns what must replace the key's text, or undefined if it stays. It is called again after each conflict. */
@@ -157,9 +159,9 @@ export class GuardedStore {
   async update(updates: readonly Update[]): Promise<boolean> {
     for (let open = updates; ; ) {
       const swaps: Swap[] = [];
-      open = open.filter(({ expected, merge }) => {
+      open = open.filter(({ expected, headLength, merge }) => {
         const entry = merge(expected);
-        return entry !== undefined && swaps.push({ ...entry, expected }) > 0;
+        return entry !== undefined && swaps.push({ ...entry, expected, headLength }) > 0;
       });
       if (open.length === 0) return true;
       const results = await this.#write(() => this.#swap(swaps, open), undefined, swaps.length);

@@ -9,6 +9,8 @@ export interface Swap {
   readonly text: string;
   /** The time to live, or undefined for no expiry. */
   readonly ttlMs: number | undefined;
+  /** If given, the store may cut its text off after this many characters, both to compare it and to return it. */
+  readonly headLength?: number | undefined;
 }
 
 /** True if the text was stored, or otherwise what the key holds instead. */
@@ -62,17 +64,18 @@ const clusterBatchSize = 16;
 const ownBatchSize = 4;
 
 /**
- * Each key has three arguments: the expected text, the new text and its TTL. An empty argument means none. The script
- * stops once its reply exceeds 1 MiB, because small writes can find large values.
+ * Each key has four arguments: the expected text, the new text, its TTL, and the length of the head. An empty argument
+ * means none. The script stops once its reply exceeds 1 MiB, because small writes can find large values.
  */
 const script = `local results, size = {}, 0
 for i, key in ipairs(KEYS) do
-  local stored, ttl = redis.call('GET', key) or '', ARGV[3 * i]
-  if stored ~= ARGV[3 * i - 2] then
+  local expected, text, ttl, headLength = unpack(ARGV, 4 * i - 3, 4 * i)
+  local stored = redis.call('GETRANGE', key, 0, (tonumber(headLength) or 0) - 1)
+  if stored ~= expected then
     results[i], size = stored, size + #stored
     if size > 1048576 then break end
   else
-    if ttl == '' then redis.call('SET', key, ARGV[3 * i - 1]) else redis.call('SET', key, ARGV[3 * i - 1], 'PX', ttl) end
+    if ttl == '' then redis.call('SET', key, text) else redis.call('SET', key, text, 'PX', ttl) end
     results[i] = 1
   end
 end
@@ -102,10 +105,17 @@ function ownSwapper(store: SwappingStore): Swapper {
 function redisSwapper(redis: KeyvRedis): Swapper {
   const run = async (swaps: readonly Swap[]): Promise<SwapResult[]> => {
     const keys = swaps.map(({ name }) => redis.createKeyPrefix(name, redis.namespace));
-    const args = swaps.flatMap(({ expected = '', text, ttlMs = '' }) => [expected, text, String(ttlMs)]);
+    const args = swaps.flatMap(({ expected = '', text, ttlMs = '', headLength = '' }) => [
+      expected,
+      text,
+      String(ttlMs),
+      String(headLength),
+    ]);
     const client = await redis.getClient();
     const replies = await client.eval(script, { keys, arguments: args }).catch((error: Error) => {
-      throw /unknown command|\beval\b|scripting/i.test(error.message) ? new ScriptsDenied(error.message) : error;
+      throw /unknown command|\beval\b|scripting|ACL failure|executing the script/i.test(error.message)
+        ? new ScriptsDenied(error.message)
+        : error;
     });
     return replies.map((reply) => reply === 1 || String(reply) || undefined);
   };

@@ -50,7 +50,7 @@ export class Tier {
       onPlainWrites: ({ message: error }) =>
         logger.warn(
           { error },
-          'the second-tier store denies scripts, so a late write can replace a newer value; allow EVAL to prevent this',
+          'the second-tier store denies scripts, so a late write can replace a newer value; allow EVAL and GETRANGE to prevent this',
         ),
       onClose: () => logger.info({ pending: this.pending }, 'the second-tier store recovered'),
     });

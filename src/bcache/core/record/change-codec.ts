@@ -77,9 +77,9 @@ export function writeChange(writer: ByteWriter, run: Run, change: Change): void 
 
 /**
  * Reads one change. Its value is a view of the reader's bytes. `origin` identifies the node that wrote it, which the
- * encoding does not include.
+ * encoding does not include. With `isHeadOnly`, it stops before the tags and the value, and leaves both empty.
  */
-export function readChange(reader: ByteReader, run: Run, origin: string): Change {
+export function readChange(reader: ByteReader, run: Run, origin: string, isHeadOnly = false): Change {
   const head = reader.u8();
   if (head >= reservedBit) throw new BytesError(`change at offset ${reader.offset - 1} has unknown header ${head}`);
   const kind = (head & kindMask) as ChangeKind;
@@ -91,8 +91,8 @@ export function readChange(reader: ByteReader, run: Run, origin: string): Change
   checkVersion(stamp, dot);
   const expiresAtMs = (head & expiresBit) === 0 ? 0 : reader.varint();
   const graceMs = (head & graceBit) === 0 ? 0 : reader.varint();
-  const tags = (head & tagsBit) === 0 ? noTags : readTags(reader);
-  const value = kind === ChangeKind.set ? reader.bytes() : noBytes;
+  const tags = isHeadOnly || (head & tagsBit) === 0 ? noTags : readTags(reader);
+  const value = !isHeadOnly && kind === ChangeKind.set ? reader.bytes() : noBytes;
   run.dot = dot;
   run.space = space;
   return { kind, space, key, stamp, dot, origin, expiresAtMs, graceMs, tags, value };
