@@ -73,9 +73,14 @@ export class Merger {
   }
 
   async #writeOne(write: PendingWrite): Promise<void> {
-    const { store, onPlainWrite } = this.#options;
+    const { host, store, onPlainWrite } = this.#options;
     const { storeKey } = write;
-    const record = this.#needsRead(write) ? this.#winnerOver(write, await store.get(storeKey)) : write.change;
+    const compare = async (): Promise<Change | undefined> => this.#winnerOver(write, await store.get(storeKey));
+    let record = this.#needsRead(write) ? await compare() : write.change;
+    // In `invalidate` mode, a peer's `set` arrives as a deletion while its value is still on the way to the store.
+    // A second read often finds that value, which the repair would otherwise delete.
+    if (write.isRepair && record !== undefined && host.replica.store.space(record.space).mode === 'invalidate')
+      record = await compare();
     if (record === undefined) return;
     try {
       await (this.#remainingMsOf(record) > 0 ? store.set(this.#toEntry(storeKey, record)) : store.delete(storeKey));

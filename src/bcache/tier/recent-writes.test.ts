@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { HandClock, until } from '#testing';
 import { MemoryHub } from '../bus/memory-bus.ts';
-import { createCache } from '../cache.ts';
+import { type Cache, createCache } from '../cache.ts';
 import type { SpaceMode } from '../core/memory/space.ts';
 import { stampOf } from '../core/record/cluster-time.ts';
 import { closeAll, local, pair } from '../test/local.ts';
@@ -65,6 +65,39 @@ test('the repairs end although a peer keeps writing the same key', async (contex
   await a.set('k', 0).flush();
   assert.deepEqual([await closeAndRead(), writeCount], [1, 1]);
 });
+
+for (const [action, expectedWrites, change] of [
+  ['touching', 1, (b: Cache<number>, count: number) => b.touch('k', 60_000 + count)],
+  [
+    'invalidating',
+    // The second write is the peer's value, which the store does not have yet.
+    2,
+    (b: Cache<number>, count: number) => {
+      b.set('k', count, { tags: ['tag'] });
+      b.invalidateTags('tag');
+    },
+  ],
+] as const)
+  test(`the repairs end although a peer keeps ${action} the same key`, async (context) => {
+    const { a, b, store, clientOfA, closeAndRead } = await pairWithOwnClients();
+    let writeCount = 0;
+    context.mock.method(clientOfA, 'set', async (key: string, text: string) => {
+      await store.set(key, text);
+      if (!key.endsWith(':k') || ++writeCount >= 20) return;
+      await until('b has the key', () => b.has('k'));
+      change(b, writeCount);
+      await b.flush({ peers: true });
+      // The invalidation has hidden b's last value. This one is still on its way to the store.
+      if (!b.has('k')) {
+        const stored = store.data.get(key)!;
+        await b.set('k', writeCount, { tags: ['tag'] }).flush({ peers: true });
+        store.data.set(key, stored);
+      }
+    });
+    await a.set('k', 0).flush();
+    await closeAndRead();
+    assert.equal(writeCount, expectedWrites);
+  });
 
 test("a slow write that an invalidation hides does not undo another node's later write", async (context) => {
   const { a, b, store, clientOfA, closeAndRead } = await pairWithOwnClients();
@@ -196,6 +229,29 @@ test("in invalidate mode, a write that has just ended does not make its node del
   const { cache: restarted } = await local<string>({ store });
   assert.equal(await restarted.namespace('rows').async.get('k'), 'new');
   await closeAll([...caches, restarted]);
+});
+
+test("in invalidate mode, a repair spares a peer's value that arrives just after its first read", async (context) => {
+  const { a, b, store, clientOfA, closeAndRead } = await pairWithOwnClients();
+  const [rowsOfA, rowsOfB] = [a, b].map((cache) => cache.namespace('rows', { mode: 'invalidate' }));
+  await rowsOfA!.async.get('k');
+  rowsOfA!.set('k', 1);
+  await a.flush({ peers: true });
+  const arrival = Promise.withResolvers<void>();
+  context.mock.method(store, 'set', (key: string, text: string) =>
+    arrival.promise.then(() => store.data.set(key, text)),
+  );
+  context.mock.method(clientOfA, 'get', async (key: string) => {
+    const text = store.data.get(key);
+    arrival.resolve();
+    return text;
+  });
+  rowsOfB!.set('k', 2);
+  await b.flush({ peers: true });
+  await a.flush();
+  const isStored = store.data.has('bcache:rows:k');
+  await closeAndRead();
+  assert.ok(isStored);
 });
 
 test('only the last 10,000 written keys are remembered', () => {
