@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type HandClock, passUntil } from '#testing';
+import { type HandClock, passUntil, turn } from '#testing';
 import { closeAll, local } from '../test/local.ts';
 import { MapStore, SwapStore } from '../test/map-store.ts';
 
@@ -30,6 +30,32 @@ for (const Store of [MapStore, SwapStore]) {
     const { cache: restarted } = await local<number>({ store });
     assert.deepEqual([...(await restarted.async.getMany(['doomed', 'session', 'later'])).keys()], ['session', 'later']);
     await closeAll([cache, restarted]);
+  });
+
+  test(`${Store.name}: a value is stored if its shard recovers just before it is given up`, async (context) => {
+    const store = new Store();
+    const { cache, clock } = await local<number>({ store, logger });
+    let failures = 0;
+    context.mock.method(store, 'check', (key: string) => {
+      if (key === 'bcache::k' && ++failures <= 5) throw new Error('the shard is down');
+    });
+    assert.equal(await outcomeOf(cache.set('k', 1).flush(), clock), 'written');
+    const { cache: restarted } = await local<number>({ store });
+    assert.equal(await restarted.async.get('k'), 1);
+    await closeAll([cache, restarted]);
+  });
+
+  test(`${Store.name}: flush ends if a key changes during a write that fails`, async (context) => {
+    const store = new Store();
+    const { cache, clock } = await local<number>({ store, logger });
+    await cache.set('k', 0).flush();
+    context.mock.method(store, 'check').mock.mockImplementationOnce(() => {
+      cache.set('k', 2);
+      throw new Error('the connection was lost');
+    });
+    assert.equal(await outcomeOf(cache.set('k', 1).flush(), clock), 'written');
+    assert.equal(await outcomeOf(cache.flush(), clock), 'written');
+    await cache.close();
   });
 
   test(`${Store.name}: flush and writeThrough do not wait for later writes`, async (context) => {
@@ -89,4 +115,32 @@ test("a key is deleted if the store rejects its value, or its deletion's record"
     assert.equal((await restarted.async.getMany(['replaced', 'deleted'])).size, 0);
     await closeAll([cache, restarted]);
   }
+});
+
+test('a full store deletes keys, and gets the values of the same batch later', async (context) => {
+  const store = new SwapStore();
+  const { cache, clock } = await local<number>({ store, logger });
+  await cache.set('deleted', 1).flush();
+  const reject = (): Promise<never> => Promise.reject(new Error('OOM command not allowed'));
+  for (const method of ['set', 'swap'] as const) context.mock.method(store, method, reject);
+  cache.set('new', 1).delete('deleted');
+  assert.match(await outcomeOf(cache.flush(), clock), /^store-unavailable.*OOM/);
+  assert.ok(!store.data.has('bcache::deleted'));
+  context.mock.restoreAll();
+  await passUntil(clock, 'the value is stored', () => store.data.has('bcache::new'), { stepMs: 100 });
+  await outcomeOf(cache.close(), clock);
+});
+
+test('at most 32 MiB of values are on their way to a slow store', async (context) => {
+  const store = new SwapStore();
+  const { cache } = await local<Uint8Array>({ store, maxBytes: '64mb' });
+  await cache.set('first', new Uint8Array()).flush();
+  const reply = Promise.withResolvers<true>();
+  const swap = context.mock.method(store, 'swap', () => reply.promise);
+  for (let i = 0; i < 18; i++) cache.set(`k${i}`, new Uint8Array(2 ** 21));
+  await turn(10);
+  const runningCount = swap.mock.callCount();
+  reply.resolve(true);
+  await cache.close();
+  assert.deepEqual([runningCount, swap.mock.callCount()], [16, 18]);
 });

@@ -214,7 +214,8 @@ export class StoreWriter {
       const [{ status }] = await Promise.allSettled([store.delete(write.storeKey)]);
       if (status === 'rejected') return false;
     }
-    if (isValue) onRejected(write.change, cause);
+    // The key's shard may have recovered just before the deletion, so the value gets one more attempt.
+    if (isValue && (await this.#attempt([write])) !== undefined) onRejected(write.change, cause);
     return true;
   }
 }

@@ -13,8 +13,11 @@ export class Machine {
   worstDelayMs = 3;
   /** Whether a tenth of the calls fail, before or after they take effect. */
   hasErrors = false;
-  /** A hung connection runs the waiting calls when the outage ends, as a Redis client does. */
-  outage: { readonly kind: 'hang' | 'refuse'; readonly end: Promise<void> } | undefined;
+  /**
+   * A hung connection runs the waiting calls when the outage ends, as a Redis client does. A `full` store still reads
+   * and deletes. If a `shard` is down, half of the keys fail.
+   */
+  outage: { readonly kind: 'hang' | 'refuse' | 'full' | 'shard'; readonly end: Promise<void> } | undefined;
 
   constructor(id: string) {
     this.id = id;
@@ -104,26 +107,28 @@ export class Pool {
       return entry !== undefined && entry.untilMs > this.time.nowMs ? entry.text : undefined;
     };
     const write = (key: string, text: string, ttl = Infinity): true => {
+      if (machine.outage?.kind === 'full') throw new Error('OOM the store is full');
       this.#stored.set(key, { text, untilMs: this.time.nowMs + ttl });
       return true;
     };
     const swap = (key: string, expected: string | undefined, text: string, ttl?: number) =>
-      this.#call(machine, () => (read(key) === expected ? write(key, text, ttl) : read(key)));
+      this.#call(machine, key, () => (read(key) === expected ? write(key, text, ttl) : read(key)));
     return {
-      get: (key) => this.#call(machine, () => read(key)),
-      set: (key, text, ttl) => this.#call(machine, () => write(key, text, ttl)),
-      delete: (key) => this.#call(machine, () => this.#stored.delete(key)),
+      get: (key) => this.#call(machine, key, () => read(key)),
+      set: (key, text, ttl) => this.#call(machine, key, () => write(key, text, ttl)),
+      delete: (key) => this.#call(machine, key, () => this.#stored.delete(key)),
       ...(isConditional && { swap }),
     };
   }
 
-  async #call<T>(machine: Machine, apply: () => T): Promise<T> {
+  async #call<T>(machine: Machine, key: string, apply: () => T): Promise<T> {
     if (machine.isKilled) return never;
     const travel = (): Promise<void> => this.time.sleep(this.below(this.below(10) === 0 ? machine.worstDelayMs : 3));
     const loss = machine.hasErrors && this.below(10) === 0 ? this.pick(['request', 'reply']) : undefined;
     await travel();
     if (machine.outage?.kind === 'hang') await machine.outage.end;
-    if (machine.outage?.kind === 'refuse' || loss === 'request') throw new Error('the store has failed');
+    const isShardDown = machine.outage?.kind === 'shard' && key.charCodeAt(key.length - 1) % 2 === 0;
+    if (machine.outage?.kind === 'refuse' || isShardDown || loss === 'request') throw new Error('the store has failed');
     const result = apply();
     await travel();
     if (loss === 'reply') throw new Error('the reply was lost');

@@ -38,7 +38,8 @@ interface Row {
   readonly version: number;
   readonly method?: Method;
   readonly writer?: PoolNode;
-  readonly changedAtMs?: number;
+  /** When the last change was made that the peers receive as a deletion, which withdraws their fills. */
+  readonly deletedAtMs?: number | undefined;
   /** The nodes whose fillers have read this version. */
   readonly fillers: Set<PoolNode>;
   /** Whether a fill has replaced the value of a `set`, and may then have been withdrawn or lost. */
@@ -174,13 +175,14 @@ export class Rows {
     if (method === 'update' && this.#namespace.mode === 'invalidate') return;
     const { rows } = node;
     const tags = [tagOf(key)];
+    const isDeletion = this.#namespace.mode === 'invalidate' || ['delete', 'tag', 'prefix'].includes(method);
     for (const other of method === 'tag' || method === 'prefix' ? keys : [key])
       if (tagOf(other) === tags[0])
         this.#rows.set(other, {
           version: this.#rows.get(other)!.version + 1,
           method,
           writer: node,
-          changedAtMs: this.#pool.time.nowMs,
+          deletedAtMs: isDeletion ? this.#pool.time.nowMs : this.#rows.get(other)!.deletedAtMs,
           fillers: new Set(),
         });
     const { version } = this.#rows.get(key)!;
@@ -204,9 +206,9 @@ export class Rows {
     const query = async (): Promise<{ version: number }> => {
       await pool.time.sleep(this.#timeErrorMs + pool.below(10));
       const row = this.#rows.get(key)!;
-      const { version, writer, changedAtMs = 0 } = row;
+      const { version, writer, deletedAtMs = -Infinity } = row;
       row.fillers.add(node);
-      row.mayBeMissing ||= node !== writer && pool.time.nowMs - changedAtMs < withdrawalWindowMs;
+      row.mayBeMissing ||= node !== writer && pool.time.nowMs - deletedAtMs < withdrawalWindowMs;
       await pool.time.sleep(pool.pick([0, 2, 10, 80]));
       if (pool.below(15) === 0) throw new Error('the database is down');
       return { version };
@@ -238,7 +240,8 @@ export class Rows {
       pool.hub.heal();
     } else if (this.#has('outage')) {
       const victims = pool.pick([[...this.#nodes], [pool.pick(this.#nodes)]]);
-      const outage = { kind: pool.pick(['hang', 'refuse']), end: pool.time.sleep(pool.pick([300, 3_000, 20_000])) };
+      const kind = pool.pick(['hang', 'refuse', 'full', 'shard']);
+      const outage = { kind, end: pool.time.sleep(pool.pick([300, 3_000, 20_000])) };
       for (const { machine } of victims) machine.outage = outage;
       await outage.end;
       for (const { machine } of victims) machine.outage = undefined;
@@ -264,7 +267,9 @@ export class Rows {
     } else await this.#within(maxFlushMs, node, node.cache.close());
     if (node.cache.stats().storePending === 0 && !this.#has('partition')) return;
     this.#isCountExact = false;
-    for (const row of this.#rows.values()) row.mayBeMissing ||= row.fillers.has(node);
+    // In `invalidate` mode, the peers do not have the values of this node's fills.
+    if (this.#namespace.mode === 'invalidate')
+      for (const row of this.#rows.values()) row.mayBeMissing ||= row.fillers.has(node);
     // Any node may have coordinated an update.
     for (const row of this.#rows.values())
       if (row.writer === node || row.method === 'update')
