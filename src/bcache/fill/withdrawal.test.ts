@@ -5,6 +5,7 @@ import type { Namespace } from '../api/namespace.ts';
 import { MemoryHub } from '../bus/memory-bus.ts';
 import { createCache } from '../cache.ts';
 import type { SpaceMode } from '../core/memory/space.ts';
+import { MessageType } from '../core/replication/message.ts';
 import type { CacheOptions } from '../options.ts';
 import { closeAll, local } from '../test/local.ts';
 import { MapStore } from '../test/map-store.ts';
@@ -51,7 +52,7 @@ async function startPool(context: TestContext, mode: SpaceMode, options: CacheOp
   };
   await turn(10);
   const values = (): string => nodes.map((node) => node.get('k') ?? '-').join('');
-  return { caches, clocks, f, w, t, hold, release, beginFill, values };
+  return { hub, caches, clocks, f, w, t, hold, release, beginFill, values };
 }
 
 const deletions: Readonly<Record<string, (rows: Namespace<string>) => unknown>> = {
@@ -167,6 +168,25 @@ test('a flush is confirmed only when a third node has the withdrawal', async (co
   await release('fw', 'wf', 'tf');
   await passUntil(clocks.w, 'the flush has ended', () => result !== undefined, { stepMs: 5 });
   assert.deepEqual(result, [true, '---']);
+});
+
+test('a flush is confirmed only when its own node has the withdrawal', async (context) => {
+  const { hub, caches, clocks, w, beginFill, release, values } = await startPool(context, 'replicate');
+  const endFill = await beginFill();
+  w.delete('k');
+  await endFill();
+  await release('ft', 'fw');
+  const deliver = hub.deliver.bind(hub);
+  hub.deliver = (from, to, bytes) => {
+    if (to !== 'w' || bytes[0] !== MessageType.updates) deliver(from, to, bytes);
+  };
+  let isConfirmed: boolean | undefined;
+  void caches[1]!.flush({ peers: true, timeout: 100 }).then((result) => {
+    isConfirmed = result;
+  });
+  await release();
+  await passUntil(clocks.w, 'the flush has ended', () => isConfirmed !== undefined, { stepMs: 5 });
+  assert.deepEqual([isConfirmed, values()], [false, '-old-']);
 });
 
 test("in invalidate mode, a flush is confirmed after a read of a peer's fill from the store", async (context) => {
