@@ -63,7 +63,7 @@ export class Marks {
   /** Merges marks serialized by `toText`. Returns their highest stamp. */
   merge(text: string): number {
     const parts = text.split(',');
-    const [floorRecord, ...changes] = parts.map(readRecord);
+    const [floorRecord, ...changes] = parts.map((record) => readRecord(record));
     // The exact floor is stored with the old marks. Without them, use the first record's stamp (see `toText`).
     this.raiseFloor(this.#mergeOld(parts.at(-1)!) ?? floorRecord?.stamp ?? 0);
     for (const change of changes) if (change) this.add(change);
