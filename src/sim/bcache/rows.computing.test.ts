@@ -22,7 +22,7 @@ test('with a conditional store, no fault leaves an older row or loses a value th
     assert.deepEqual(await new Rows(seed, { create: createCache }).run(), [], `seed ${seed}`);
 });
 
-test('nodes of 0.13.0 share the rows and the store during a rolling deployment', {
+test('nodes of 0.13.0 share the rows and the store during a rolling deployment and a rollback', {
   skip: !hasReleased() && 'the released version is not in the history of this clone: run git fetch --unshallow',
 }, async () => {
   const { createCache: released } = await releasedBcache();
