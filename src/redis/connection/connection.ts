@@ -62,6 +62,8 @@ export class RespConnection implements QuickConnection {
   #subscriptionSync: SubscriptionSync | undefined;
   /** A parsed command that is waiting for earlier commands to finish. */
   #waitingCommand: Arguments | undefined;
+  /** Whether no command may start yet. See `#holdIfLate`. */
+  #isHeld = false;
   #hasInputEnded = false;
   #isEnding = false;
   #isClosed = false;
@@ -273,7 +275,8 @@ export class RespConnection implements QuickConnection {
     this.#subscriptionSync?.noteInput();
     if (this.client.role === 'cluster' && !this.#waitingCommand && this.#input.reader.heldBytes === 0)
       updateRedirect(this.client);
-    const consumedBytes = this.#quickGets.run(chunk);
+    this.#holdIfLate();
+    const consumedBytes = this.#isHeld ? 0 : this.#quickGets.run(chunk);
     // A chunk that waits for a read barrier may contain writes after its first GET.
     if (consumedBytes < chunk.length || this.#quickGets.isAwaitingBarrier) {
       this.client.inputCount++;
@@ -283,6 +286,19 @@ export class RespConnection implements QuickConnection {
     this.#input.reader.push(consumedBytes === 0 ? chunk : chunk.subarray(consumedBytes));
     this.#pump();
     this.#input.yieldAfter(chunk);
+  }
+
+  /** After an outage, delays new input until the node has seen whether a disconnect follows it. */
+  #holdIfLate(): void {
+    const { server } = this.client;
+    if (this.#isHeld || !server.hasCache || this.#replies.length > 0 || this.#quickGets.isAwaitingBarrier) return;
+    const hold = server.cache.holdInput?.(this.#input.caller);
+    if (!hold) return;
+    this.#isHeld = true;
+    void hold.then(() => {
+      this.#isHeld = false;
+      this.#schedule();
+    });
   }
 
   /** Calls `#pump` at the end of this turn. If it throws, the connection is closed. */
@@ -315,6 +331,7 @@ export class RespConnection implements QuickConnection {
     }
     this.#input.chargeMemory(this.#isEnding);
     const isBusy =
+      this.#isHeld ||
       this.#waitingCommand !== undefined ||
       this.#steps.first !== undefined ||
       this.#starter.isRunning ||
@@ -330,7 +347,7 @@ export class RespConnection implements QuickConnection {
   #runCommands(): void {
     const steps = this.#steps;
     this.#starter.resetClockReading();
-    while (steps.mayBegin && !this.#starter.isRunning && !this.#subscriptionSync?.isAnnouncing) {
+    while (steps.mayBegin && !this.#isHeld && !this.#starter.isRunning && !this.#subscriptionSync?.isAnnouncing) {
       this.#admit();
       const { next } = steps;
       if (!next || this.#starter.isRunning) break;

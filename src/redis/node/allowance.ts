@@ -198,6 +198,7 @@ export function withAllowances(cache: RespCache): RespCache {
     transact: (compute, waitingCount) => cache.transact(compute, waitingCount),
     admit: () => cache.admit?.(),
     screen: (caller, submittedAtMs) => cache.screen?.(caller, submittedAtMs),
+    holdInput: (caller) => cache.holdInput?.(caller),
     ...(cache.announceBusy && { announceBusy: cache.announceBusy }),
     ...(cache.tasks && { tasks: cache.tasks }),
     get revision() {

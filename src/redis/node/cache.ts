@@ -68,6 +68,11 @@ export interface RespCache extends RespData {
    * the attempt should start again. The promise rejects if the client has abandoned the task during an outage.
    */
   screen?(caller: Caller | undefined, submittedAtMs: number): Promise<void> | undefined;
+  /**
+   * Call when input arrives on an idle connection. After an outage, returns a promise, and no command may start until
+   * it resolves. It never rejects.
+   */
+  holdInput?(caller: Caller): Promise<void> | undefined;
   /** The revision of the last write that this node has applied. */
   readonly revision: number;
   /** Carries tasks to the leader. Undefined if there are no other nodes. */

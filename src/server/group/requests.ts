@@ -57,6 +57,11 @@ export class Requests extends RequestGate {
     return this.#router.screen(caller, submittedAtMs);
   }
 
+  /** See `AbandonedWrites.holdInput`. */
+  holdInput(caller: Caller): Promise<void> | undefined {
+    return this.#router.holdInput(caller);
+  }
+
   /** Calls `read` on a consistent state of the store. See `ReplicaReader.readStore`. */
   readStore<Result>(options: StoreReadOptions, read: (find: Find) => Result): Promise<Result> {
     return this.runCounted(() => this.#router.reader.readStore(options, read));

@@ -301,7 +301,9 @@ for (const wasApplied of [false, true])
   test(`an abandoned write whose response was lost ${wasApplied ? 'gets its reply' : 'is not sent again'}`, async () => {
     let hasLeft = false;
     const screen = () => (hasLeft ? Promise.reject(new DcacheError('no-leader', 'abandoned')) : undefined);
-    const { log, clock, leaders, forwarder, router } = make({ abandonedWrites: { screen } });
+    const { log, clock, leaders, forwarder, router } = make({
+      abandonedWrites: { screen, holdInput: () => undefined },
+    });
     // The leader shares this node's state, as if replication were immediate.
     const leader = new FakeLeader(log.machine);
     leaders.set(2, leader);

@@ -31,7 +31,7 @@ import { WriteWindow } from './write-window.ts';
 export interface RouterOptions extends ReplicaView, RequestWaitOptions {
   readonly groupCommit: GroupCommit;
   readonly forwarder: Forwarder;
-  readonly abandonedWrites?: Pick<AbandonedWrites, 'screen'>;
+  readonly abandonedWrites?: Pick<AbandonedWrites, 'screen' | 'holdInput'>;
   readonly gate?: Pick<FeatureGate, 'refusalOf'>;
   /** Maximum total size of this node's pending writes, in bytes. Above it, writes fail with `busy`. Default 256 MiB. */
   readonly maxInFlightBytes?: number;
@@ -111,6 +111,11 @@ export class Router implements CommandHandler {
   /** See `AbandonedWrites.screen`. */
   screen(caller: Caller | undefined, submittedAtMs: number): Promise<void> | undefined {
     return this.#context.abandonedWrites?.screen(caller, submittedAtMs);
+  }
+
+  /** See `AbandonedWrites.holdInput`. */
+  holdInput(caller: Caller): Promise<void> | undefined {
+    return this.#context.abandonedWrites?.holdInput(caller);
   }
 
   /** Like `write`, without a promise. */

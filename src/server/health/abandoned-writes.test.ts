@@ -66,6 +66,21 @@ test('after a pause, the first write of an older connection waits for a disconne
   assert.equal(await fateOf(idle), 'runs');
 });
 
+test('a connection whose input has passed the hold is trusted, unless its client has left meanwhile', async () => {
+  const { clock, writes, connect, fateOf } = setUp();
+  const [served, leaving] = [connect(), connect()];
+  assert.equal(writes.holdInput(served), undefined);
+  clock.stand(3_000);
+  const holds = [served, leaving].map((caller) => writes.holdInput(caller));
+  leaving.end();
+  clock.pass(100);
+  await Promise.all(holds);
+  assert.equal(writes.holdInput(served), undefined);
+  served.beginWait();
+  served.end();
+  assert.deepEqual([await fateOf(served), await fateOf(leaving)], ['runs', 'dropped']);
+});
+
 test('after a partition, a request and a disconnect that arrive together run only on a newer connection', async () => {
   const { clock, writes, connect, fateOf } = setUp();
   const [older, beforeOutage] = [connect(), connect()];

@@ -32,7 +32,7 @@ export interface AbandonedWritesOptions {
  * through another node, which this write would undo (docs/design/membership.md#abandoned-writes).
  *
  * If this node was paused or unreachable, it sees input late, and a disconnect even later. For a while, it then holds
- * the first write of each older connection until a disconnect has had time to arrive.
+ * the first write of each older connection until a disconnect has had time to arrive. See also `holdInput`.
  */
 export class AbandonedWrites {
   /** The number of dropped writes. A batch of pipelined commands counts once. */
@@ -91,23 +91,36 @@ export class AbandonedWrites {
    */
   screen(caller: Caller | undefined, submittedAtMs: number): Promise<void> | undefined {
     if (!caller) return undefined;
-    const nowMs = this.#options.clock.monotonicMs();
-    // After a pause, sockets may be read before timers run.
-    if (nowMs - this.#tickedAtMs >= tickMs + minOutageMs) this.#tick();
     const sentAtMs = caller.sentAtMs ?? submittedAtMs;
-    const late = this.#lateInput;
-    const mayBeLate = sentAtMs < late.untilMs && caller.checkedAtMs < late.checkedBeforeMs;
+    const mayBeLate = this.#checkLate(caller, sentAtMs);
     const isDelayed = sentAtMs <= this.#recoveredAtMs;
     if (!(mayBeLate || isDelayed) || !this.#options.hasOtherNodes()) return undefined;
     const { leftAtMs } = caller;
     if (leftAtMs === undefined) return mayBeLate ? this.#hold(caller) : undefined;
     // If input arrives late, a request and a disconnect arrive together however long the client has waited.
-    const hasGivenUp = leftAtMs - sentAtMs >= minWaitMs || (mayBeLate && leftAtMs >= late.sinceMs);
+    const hasGivenUp = leftAtMs - sentAtMs >= minWaitMs || (mayBeLate && leftAtMs >= this.#lateInput.sinceMs);
     if (!hasGivenUp) return undefined;
     this.count++;
     return Promise.reject(
       new DcacheError('no-leader', 'the client left while an outage delayed this write; nothing was done'),
     );
+  }
+
+  /**
+   * Call when input arrives on an idle connection. If it returns a promise, run no command until that resolves. This
+   * checks the connection before its first reply, so that a client that has been served since the outage can write
+   * without waiting. A reply alone would prove nothing, because an abandoned write can arrive just after a late read.
+   */
+  holdInput(caller: Caller): Promise<void> | undefined {
+    return this.#checkLate(caller) && this.#options.hasOtherNodes() ? this.#hold(caller) : undefined;
+  }
+
+  /** Whether input that arrived at `arrivedAtMs`, by default now, may have been sent during an outage. */
+  #checkLate(caller: Caller, arrivedAtMs?: number): boolean {
+    const nowMs = this.#options.clock.monotonicMs();
+    // After a pause, sockets may be read before timers run.
+    if (nowMs - this.#tickedAtMs >= tickMs + minOutageMs) this.#tick();
+    return (arrivedAtMs ?? nowMs) < this.#lateInput.untilMs && caller.checkedAtMs < this.#lateInput.checkedBeforeMs;
   }
 
   /** Waits until the client has left, or its backlog has been read and no disconnect has followed. */

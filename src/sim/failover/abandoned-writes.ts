@@ -18,7 +18,8 @@ const writes: Readonly<Record<string, (value: string) => Uint8Array>> = {
 
 /**
  * A client gives up on a node that is paused or cut off, and writes a newer value through another node. When the node
- * recovers, that value must stay, but a client that has kept waiting must get its write applied.
+ * recovers, that value must stay, but a client that has kept waiting must get its write applied. So must a client
+ * that has had a reply since the outage, even if it does not wait.
  */
 export async function abandonedWrites(site: Site): Promise<void> {
   const { scheduler } = site;
@@ -41,6 +42,17 @@ export async function abandonedWrites(site: Site): Promise<void> {
   const socket = new ClientSocket(scheduler, target, ignore, ignore);
   const patient = new RedisClient(scheduler, target, 'ioredis');
   const elsewhere = new RedisClient(scheduler, { process: other.process!, node: other.server! }, 'ioredis');
+  // This client writes without waiting as soon as it has had a reply.
+  const hasty: ClientSocket = new ClientSocket(
+    scheduler,
+    target,
+    (reply) => {
+      if (!Buffer.from(reply).includes('new')) return;
+      hasty.send(() => encode('SET', 'last', 'kept'));
+      hasty.abandon();
+    },
+    ignore,
+  );
   socket.send(() => write('first'));
   await site.sleep(2_000);
 
@@ -65,7 +77,10 @@ export async function abandonedWrites(site: Site): Promise<void> {
 
   const [count] = await patientWrite;
   if (count !== 1) throw new Violation('liveness', `a client that kept waiting got ${String(count)}`);
+  hasty.send(() => encode('GET', 'key'));
   await site.sleep(3_000);
+  const [last] = await elsewhere.send(['EXISTS', 'last']);
+  if (last !== 1) throw new Violation('liveness', 'a write was dropped although its connection had been served');
   const [value] = await elsewhere.send(['GET', 'key']);
   if (String(value) !== 'new')
     throw new Violation('linearizability', `an abandoned write has restored ${String(value)}`);
