@@ -27,8 +27,6 @@ const tickMs = 1_000;
 const minEvictionDivisor = 16_384;
 /** How many shares may exceed the limit at a time: the one that has waited longest, and the most recent arrival. */
 const maxOverLimitShares = 2;
-/** A starved client is evicted only after this many times `stallMs`, in case such clients block each other. */
-const starvedStallFactor = 12;
 
 /**
  * Memory that all clients of a server share. A client may hold as many bytes as are free for the others (the dynamic
@@ -168,7 +166,7 @@ export class SharedBudget {
   }
 
   #isEvictable(share: Share): boolean {
-    const isStalled = this.ticks - share.movedAt >= this.#stallTicks * (share.isStarved ? starvedStallFactor : 1);
+    const isStalled = this.ticks - share.movedAt >= this.#stallTicks;
     const isPausedByServer = share.isPaused || (this.pausesWaiting && share.next !== undefined);
     const isWorthEvicting = share.bytes * minEvictionDivisor >= this.#maxBytes;
     return isStalled && !isPausedByServer && isWorthEvicting;

@@ -249,6 +249,8 @@ export class CommandStarter {
         endMs,
         runnableAtMs,
       );
+    // Send a large reply before its group ends, because the group's other reads may be waiting for its memory.
+    if (kind === 'engine' && step.replyMemory?.isHeld) this.#host.schedule();
     // If a blocking command ends without a reply, the commands after it must not run.
     if (reply === noReply) this.#host.client.end();
   }

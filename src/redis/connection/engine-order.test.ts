@@ -64,6 +64,30 @@ test('a slow shard delays no later commands, but a command without keys runs alo
   assert.deepEqual([sent.slice(2), client.replies()], [['DBSIZE'], ':1 :2']);
 });
 
+test('a large reply is sent and frees its memory while later reads of its group are still running', async () => {
+  const node = new HandNode();
+  const reply = new Uint8Array(200_000).fill(120);
+  const run: RespEngine['run'] = (_, [, key]) =>
+    textOf(key!) === 'a' ? Promise.resolve(reply) : new Promise(() => {});
+  const engine = { ...setUp({ isCluster: false }).engine, run };
+  const { resources } = node.server;
+  let heldBytes = 0;
+  const createReservation: typeof resources.createReservation = (share) => ({
+    ...resources.createReservation(share),
+    isHeld: true,
+    tryReserve: (bytes) => {
+      heldBytes += bytes;
+      return true;
+    },
+    release: () => (heldBytes = 0),
+  });
+  const client = handSocket();
+  node.openApi({ engine, resources: { ...resources, createReservation } }).accept(client.socket);
+  await client.send('GET a', 'GET b');
+  await turn(5);
+  assert.deepEqual([client.replies().length, heldBytes], [reply.length, 0]);
+});
+
 test('without shards, a pipeline is sent in groups, and no write overtakes one that has failed', async () => {
   const { sent, connect, reply } = setUp({ isCluster: false });
   const client = connect();

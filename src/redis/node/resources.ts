@@ -23,6 +23,8 @@ export interface Resources {
 
 /** The memory reserved for one reply. Sizes are in bytes. */
 export interface ReplyReservation {
+  /** Whether any memory is reserved. A small reply needs none. */
+  readonly isHeld: boolean;
   /** Tries to reserve memory. Returns false if not enough is available. */
   tryReserve(bytes: number): boolean;
   /** Reserves memory for a reply that has already been built. */

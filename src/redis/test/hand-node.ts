@@ -28,6 +28,7 @@ import type { ReplyReservation, Resources } from '../node/resources.ts';
 
 const ignore = (): void => {};
 const endless: ReplyReservation = {
+  isHeld: false,
   tryReserve: () => true,
   hold: ignore,
   read: (read) => read(ignore),

@@ -30,6 +30,10 @@ export class ResponseReservation {
     this.#slices = slices;
   }
 
+  get isHeld(): boolean {
+    return this.#reservedBytes > 0;
+  }
+
   /** Tries to grow the reservation to `bytes`. Returns false if there is not enough memory. */
   tryReserve(bytes: number): boolean {
     const extraBytes = bytes - this.#reservedBytes;

@@ -29,13 +29,13 @@ test('a client that has read everything gets memory for its next response, and o
   assert.deepEqual([starved.isClosed, starved.bytes, stalled.isClosed], [false, 900, true]);
 });
 
-test('starved clients that block each other are disconnected, but much later than stalled ones', () => {
+test('starved clients that block each other are disconnected as soon as stalled ones', () => {
   const { connect, pass } = fullBudget();
   const shares = [connect(0), connect(0), connect(0)];
   for (const share of [...shares, ...shares]) void share.wait(300);
-  pass(30);
+  pass(4);
   assert.ok(!shares.some(({ isClosed }) => isClosed));
-  pass(40);
+  pass(3);
   assert.ok(shares.some(({ isClosed }) => isClosed));
 });
 
