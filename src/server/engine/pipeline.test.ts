@@ -86,6 +86,13 @@ test('without shards, all keys count as one', async (t) => {
   assert.deepEqual([results, sent()], [['no-leader', 'ok', 'ok', 'ok'], 'w1 w2 w3 r1 w3 r1']);
 });
 
+test('a command that a demoted primary has run behind a rejected write has only read, and is repeated', async (t) => {
+  const { run, sent } = await setUp(t, { isCluster: false });
+  const results = await run(['w1 a', 'w2 a', 'script a'], ['w2'], "READONLY You can't write against a replica");
+  assert.deepEqual(results, ['ok', 'ok', 'ok']);
+  assert.deepEqual(sent().match(/\b(w\d|script)\b/g), ['w1', 'w2', 'script', 'w2', 'script']);
+});
+
 test('while a slot migrates, the remaining requests go one at a time, so that none is overtaken', async (t) => {
   const { engine, server, send } = await setUp(t);
   const rejections = ['w1', 'w2', 'w3', 'w2'];

@@ -154,12 +154,20 @@ export class EnginePipeline {
   #selectRepeats(outcomes: readonly Outcome[]): Entry[] {
     const namesOf = ({ keys }: PipelinedRequest): string[] =>
       this.#link.isCluster && keys.length > 0 ? keys.map((key) => fromLatin1(key)) : [''];
+    // After READONLY, the replies on that connection came from a replica. Their commands, such as scripts, only read.
+    const demotedAt = outcomes.findIndex((one) => one.kind === 'rejected' && hasEngineCode(one.error, 'READONLY'));
+    const onlyReads = ({ kind, entry: { request } }: Outcome, at: number): boolean =>
+      request.isRead ||
+      (kind === 'replied' &&
+        demotedAt >= 0 &&
+        at > demotedAt &&
+        isSameConnection(request, outcomes[demotedAt]!.entry.request));
     /** For each key, the position of its last write that may have run. */
     const lastWrites = new Map<string, number>();
     for (const [at, outcome] of outcomes.entries()) {
       const { request } = outcome.entry;
       const mayHaveRun = outcome.kind === 'replied' || (outcome.kind === 'failed' && !isInvalidCommand(outcome.error));
-      if (mayHaveRun && !request.isRead) for (const name of namesOf(request)) lastWrites.set(name, at);
+      if (mayHaveRun && !onlyReads(outcome, at)) for (const name of namesOf(request)) lastWrites.set(name, at);
     }
 
     const repeats: Entry[] = [];
@@ -167,7 +175,7 @@ export class EnginePipeline {
     for (const [at, outcome] of outcomes.entries()) {
       const { entry } = outcome;
       const names = namesOf(entry.request);
-      const isEarlyRead = entry.request.isRead && names.some((name) => repeatedNames.has(name));
+      const isEarlyRead = onlyReads(outcome, at) && names.some((name) => repeatedNames.has(name));
       if (outcome.kind !== 'rejected' && !isEarlyRead) settle(outcome);
       else if (names.some((name) => (lastWrites.get(name) ?? -1) > at)) entry.reject(unsentError());
       else {
@@ -196,6 +204,12 @@ function toEngineRequest(
   isAmongWrites: boolean,
 ): EngineRequest {
   return { key: keys[0], commands, isRead, isAmongWrites, isMessage, lane, watches };
+}
+
+/** Whether two writes of a group certainly share a connection. Messages and watched transactions may use others. */
+function isSameConnection(a: PipelinedRequest, b: PipelinedRequest): boolean {
+  const isSameLane = a.lane?.database === b.lane?.database && a.lane?.version === b.lane?.version;
+  return isSameLane && [a, b].every(({ isMessage, watches }) => !isMessage && !watches);
 }
 
 function settle(outcome: Outcome): void {
