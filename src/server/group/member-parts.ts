@@ -124,6 +124,7 @@ export function createMemberParts(
     survey: (ids) => recovery.survey(members().filter(({ raftId }) => ids.includes(raftId))),
     probeHost: (id) => links.probeHost(id),
     hasWitness: settings.backup !== undefined,
+    clock,
   });
   const quorum = new QuorumWatch({
     poll: () => {

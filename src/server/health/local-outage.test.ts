@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { turn } from '#testing';
+import { HandClock, turn } from '#testing';
 import { LocalOutage } from './local-outage.ts';
 
 type Voter = 'leaderless' | 'serving' | 'stopped' | 'unreachable';
 
 /** Node 1 has no leader. The other voters have the IDs from 2. */
-function leaderless(others: Voter[], isLearner = false, hasWitness = false) {
+function leaderless(others: Voter[], isLearner = false, hasWitness = false, clock = new HandClock()) {
   const ids = others.map((_, at) => at + 2);
   const status = { id: 1, leader: undefined, confState: { voters: isLearner ? ids : [1, ...ids] } };
   const responds = (id: number): boolean => ['leaderless', 'serving'].includes(others[id - 2]!);
@@ -16,12 +16,14 @@ function leaderless(others: Voter[], isLearner = false, hasWitness = false) {
     survey: (asked) => new Map(asked.filter(responds).map((id) => [id, { hasLeader: others[id - 2] === 'serving' }])),
     probeHost: async (id) => others[id - 2] !== 'unreachable',
     hasWitness,
+    clock,
   });
-  return async (seconds = 0): Promise<boolean> => {
+  const isLocal = async (seconds = 0): Promise<boolean> => {
     outage.poll(seconds);
     await turn();
     return outage.poll(seconds);
   };
+  return Object.assign(isLocal, { outage });
 }
 
 test('an outage is local if another voter has a leader, or a majority is behind a partition', async () => {
@@ -67,6 +69,22 @@ test('a voter that responds again no longer counts as unreachable', async () => 
   }
 });
 
+test('an outage is not local if the network has returned between two polls', async () => {
+  for (const later of ['stopped', 'unreachable'] as const) {
+    const clock = new HandClock();
+    const others: Voter[] = ['unreachable', 'unreachable'];
+    const { outage } = leaderless(others, false, false, clock);
+    outage.poll();
+    await turn();
+    clock.pass(800);
+    await turn();
+    others.fill(later);
+    clock.pass(200);
+    await turn();
+    assert.equal(outage.poll(), later === 'unreachable');
+  }
+});
+
 test('a node that has a leader has a local outage only if it is stuck alone', () => {
   for (const isStuckAlone of [false, true]) {
     const outage = new LocalOutage({
@@ -74,6 +92,7 @@ test('a node that has a leader has a local outage only if it is stuck alone', ()
       health: { checkStuckAlone: () => isStuckAlone },
       survey: () => new Map([[2, { hasLeader: true }]]),
       probeHost: async () => true,
+      clock: new HandClock(),
     });
     assert.equal(outage.poll(), isStuckAlone);
   }

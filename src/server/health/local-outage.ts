@@ -1,8 +1,11 @@
+import { type Clock, pause } from '#base';
 import type { RaftStatus } from '#raft';
 import type { NodeHealth } from './node-health.ts';
 
 /** The time in which the survivor of two voters gets the backup's vote. */
 const witnessVoteSeconds = 6;
+/** A failed probe is repeated this long after its start, which is just before the next poll. */
+const reprobeMs = 950;
 
 export interface LocalOutageOptions {
   readonly status: () => Pick<RaftStatus, 'id' | 'leader' | 'confState'> | undefined;
@@ -13,6 +16,7 @@ export interface LocalOutageOptions {
   readonly probeHost: (id: number) => Promise<boolean>;
   /** Whether a backup lets one of two voters continue alone. */
   readonly hasWitness?: boolean;
+  readonly clock: Clock;
 }
 
 /**
@@ -30,7 +34,7 @@ export class LocalOutage {
 
   /** Call this once a second while the node cannot serve, because it uses the responses to earlier calls. */
   poll(seconds = 0): boolean {
-    const { status, health, survey, probeHost, hasWitness } = this.#options;
+    const { status, health, survey, hasWitness } = this.#options;
     const ownStatus = status();
     if (!ownStatus) return false;
     if (ownStatus.leader !== undefined) return health.checkStuckAlone();
@@ -41,10 +45,21 @@ export class LocalOutage {
     // The hosts of stopped or frozen processes still respond. Only voters behind a partition can have elected a leader.
     const silentVoters = otherVoters.filter((id) => !responses.has(id));
     for (const id of this.#unreachable) if (!silentVoters.includes(id)) this.#unreachable.delete(id);
-    for (const id of silentVoters)
-      void probeHost(id).then((responds) => (responds ? this.#unreachable.delete(id) : this.#unreachable.add(id)));
+    for (const id of silentVoters) void this.#probe(id);
     // If this node has not won the backup's vote by now, the other voter has.
     const hasLostVote = hasWitness && voters.length === 2 && seconds > witnessVoteSeconds;
     return this.#unreachable.size > (hasLostVote ? 0 : voters.length / 2);
+  }
+
+  async #probe(id: number): Promise<void> {
+    const { probeHost, clock } = this.#options;
+    const reprobeAtMs = clock.monotonicMs() + reprobeMs;
+    if (!(await probeHost(id))) {
+      this.#unreachable.add(id);
+      // The result describes the network when the probe started. It may have returned since.
+      await pause(clock, Math.max(0, reprobeAtMs - clock.monotonicMs()));
+      if (!(await probeHost(id))) return;
+    }
+    this.#unreachable.delete(id);
   }
 }
