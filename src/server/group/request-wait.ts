@@ -72,6 +72,9 @@ export class RequestWait {
           'no-leader',
           'this node is cut off from the leader; nothing was done, so try another node',
         );
+      // New requests are rejected too. Waiting would only delay the node's replacement, which drains its clients first.
+      if (!hasLeader && !serving.isEmbedded && serving.availability.kind === 'unavailable')
+        throw new DcacheError('no-leader', `${serving.availability.reason}; nothing was done`);
       const untilMs = this.#isHeld(deadline) ? nowMs + holdPollMs : deadline.untilMs;
       if (untilMs <= nowMs || keepsWaiting(serving) === false) throw this.timeoutError(deadline);
       await serving.waitForChange(hasLeader ? Math.min(nowMs + retryMs, untilMs) : untilMs);

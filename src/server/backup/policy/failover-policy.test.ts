@@ -92,6 +92,12 @@ test('a released backup needs no timeout, but its members first wait for an elec
   assert.equal(action(released, newcomer, { isRequested: true }), 'probe');
 });
 
+test('without discovery, a running member does not probe a released backup, but a restarted one waits for its peers', () => {
+  const member = { last: { ...last, isReleased: true }, usesDiscovery: false, role: 'voter', voters: 2 } as const;
+  assert.equal(action(member, { nowMs: electionMs }), 'fail-over');
+  assert.equal(action(member, { nowMs: electionMs, isNewProcess: true }), 'probe');
+});
+
 test('a newcomer lets a survivor fail over first', () => {
   assert.equal(action(newcomer, unanswered(takeoverMs)), 'promote');
   assert.equal(action(newcomer, unanswered(takeoverMs), { seesWriter: true }), 'probe');

@@ -128,7 +128,8 @@ export function untilUnresponsiveMs(facts: FailoverFacts): number {
   const verdict = state.name === 'standby' ? state.verdict : undefined;
   // This standby has already found the backup abandoned, and no record has been added since.
   if (last && verdict?.kind === 'vacant' && verdict.after === last.hash) return 0;
-  if (facts.usesDiscovery && isVacant(facts)) return 0;
+  // A released backup has no writer to probe. Without discovery, a new process still gives its peers time to restart.
+  if (isVacant(facts) && (facts.usesDiscovery || !facts.isNewProcess)) return 0;
   if (waitsForVolume(facts)) return Number.POSITIVE_INFINITY;
   // If the backup is empty, only a node that still has the data may take over.
   if (!last && !hasData(facts)) return Number.POSITIVE_INFINITY;
