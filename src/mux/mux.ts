@@ -53,6 +53,8 @@ export interface MuxOptions {
    * will neither count nor serve it.
    */
   readonly divert?: (socket: Socket) => boolean;
+  /** Called for each connection that `listen` accepts. */
+  readonly onAccept?: (() => void) | undefined;
   readonly logger?: Logger;
   /** Defaults to the system clock. */
   readonly clock?: Clock;
@@ -99,6 +101,7 @@ export class Mux {
   readonly #maxConnections: number;
   readonly #sharedCount: SharedCount | undefined;
   readonly #divert: MuxOptions['divert'];
+  readonly #onAccept: MuxOptions['onAccept'];
   readonly #sockets = new Set<Socket>();
   /**
    * Connections whose protocol is not yet known, oldest first. A client that sends its request immediately stays here
@@ -127,6 +130,7 @@ export class Mux {
     this.#maxConnections = options.maxConnections ?? 10_000;
     this.#sharedCount = options.count;
     this.#divert = options.divert;
+    this.#onAccept = options.onAccept;
   }
 
   /**
@@ -142,6 +146,7 @@ export class Mux {
     // Allow half-open connections, because an HTTP client may close its side after the request.
     const options = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 15_000 };
     const server = createServer({ ...options, pauseOnConnect: this.#divert !== undefined }, (socket) => {
+      this.#onAccept?.();
       if (!this.#divert?.(socket)) this.take(socket);
     });
     return new Promise((resolve, reject) => {

@@ -57,6 +57,8 @@ export interface ApiServerOptions extends Omit<NodeContext, 'tracing'> {
   readonly portOf?: (name: string, role: RedisRole) => number | undefined;
   /** Decides whether this node can serve its clients. */
   readonly serving: ServingMonitor;
+  /** See `AbandonedWrites.isHolding`. */
+  readonly awaitsDisconnects?: () => boolean;
   /** Returns why the node is still loading, if known. */
   readonly whyLoading?: () => string | undefined;
   /** For `CLUSTER FAILOVER TAKEOVER`. Undefined on a node without a log. */
@@ -152,6 +154,7 @@ export class ApiServer {
       tls,
       refusesPlainClients: options.refusesPlainClients,
       guard,
+      accepts: shared.resources.accepts,
       maxKeyBytes: limits.maxKeyBytes,
       maxConnections,
       counts: { all: new LocalCount(), clients: new LocalCount() },
@@ -185,6 +188,7 @@ export class ApiServer {
     const { settings, security, engine, data, time, watches, handler, limits, logger, metrics, guard, clock } =
       this.#options;
     const { tokens } = security;
+    const { awaitsDisconnects } = this.#options;
     return {
       watches,
       handler,
@@ -196,7 +200,7 @@ export class ApiServer {
       pages: engine?.pages ?? new KeyPages(data as RespCache),
       nowMs: () => time.nowMs(),
       minDismissedAgeMs: () => this.#options.serving.minDismissedAgeMs(/* failsFast */ true),
-      resources: new ClientResources({ maxBytes: mainThreadBudgetBytes(settings), clock }),
+      resources: new ClientResources({ maxBytes: mainThreadBudgetBytes(settings), clock, awaitsDisconnects }),
       ...(tokens && { authorize: tokens.check, hold: tokens.hold }),
     };
   }

@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import { type Clock, ConnectionCaller, type Share, SharedBudget, systemClock } from '#base';
 import type { ResolvedOptions } from '../settings/options.ts';
+import { AcceptBursts } from './accept-bursts.ts';
 import { ResponseReservation } from './response-reservation.ts';
 import { TimeSlices } from './time-slices.ts';
 
@@ -8,6 +9,8 @@ export interface ClientResourcesOptions {
   /** Size of each of the two budgets, for incomplete requests and for unread responses, in bytes. Default 256 MiB. */
   readonly maxBytes?: number;
   readonly clock?: Clock;
+  /** Whether the node is waiting to see disconnects, so that no input may be postponed. Default: never. */
+  readonly awaitsDisconnects?: (() => boolean) | undefined;
 }
 
 const defaultBudgetBytes = 256 * 1024 * 1024;
@@ -54,11 +57,14 @@ export class ClientResources {
   readonly responses: SharedBudget;
   /** Limits the processing time in each turn of the event loop. */
   readonly slices: TimeSlices = new TimeSlices();
+  /** Shortens the turns while connections are waiting to be accepted. */
+  readonly accepts: AcceptBursts;
   readonly #responseShares = new WeakMap<Socket, Share>();
   readonly #callers = new WeakMap<Socket, ConnectionCaller>();
   readonly #clock: Clock;
 
-  constructor({ maxBytes = defaultBudgetBytes, clock = systemClock }: ClientResourcesOptions = {}) {
+  constructor({ maxBytes = defaultBudgetBytes, clock = systemClock, awaitsDisconnects }: ClientResourcesOptions = {}) {
+    this.accepts = new AcceptBursts(clock, awaitsDisconnects);
     this.#clock = clock;
     this.requests = new SharedBudget({ maxBytes, clock, pausesWaiting: true });
     this.responses = new SharedBudget({ maxBytes, clock });

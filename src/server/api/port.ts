@@ -5,6 +5,7 @@ import type { PortStats } from '../observe/port-stats.ts';
 import { peerPreface } from '../peers/handshake.ts';
 import type { InputGuard } from '../security/input-guard.ts';
 import type { Tls } from '../security/tls.ts';
+import type { AcceptBursts } from './accept-bursts.ts';
 import { refuseGrpc, refuseHttp, refuseResp, respArray } from './disabled-protocols.ts';
 import { formatErrorResponse } from './http/responses.ts';
 import { isFromThisMachine, refusePlain } from './plain-clients.ts';
@@ -33,6 +34,8 @@ export interface PortOptions extends ClientProtocols {
   readonly refusesPlainClients?: (() => boolean) | undefined;
   /** Closes a client's connection if one of its listeners throws. */
   readonly guard: InputGuard;
+  /** Makes established clients yield to new connections under load. By default, they never do. */
+  readonly accepts?: AcceptBursts | undefined;
   readonly maxKeyBytes: number;
   /** Maximum number of open connections. */
   readonly maxConnections: number;
@@ -129,13 +132,17 @@ class ClientLimiter {
   readonly #maxClients: number;
   readonly #logger: Logger;
   readonly #guard: InputGuard;
+  readonly #accepts: AcceptBursts | undefined;
+  /** The `emit` method of all admitted sockets, if there is `#accepts`. */
+  #emit: Socket['emit'] | undefined;
   readonly #count: SharedCount;
   /** Probe connections accepted beyond the client limit, oldest first. */
   readonly #probes = new Set<Socket>();
   readonly #maxProbes: number;
   #hasWarned = false;
 
-  constructor(maxConnections: number, { counts, guard, logger }: Pick<PortOptions, 'counts' | 'guard' | 'logger'>) {
+  constructor({ maxConnections, counts, guard, accepts, logger }: PortOptions) {
+    this.#accepts = accepts;
     this.#count = counts?.clients ?? new LocalCount();
     this.#guard = guard;
     this.#maxClients = clientLimit(maxConnections);
@@ -161,7 +168,10 @@ class ClientLimiter {
         this.#hasWarned = false;
       });
       shareReadBuffer(socket);
-      accept(this.#guard.guardSocket(socket));
+      this.#guard.guardSocket(socket);
+      this.#emit ??= this.#accepts?.wrapEmit(socket.emit);
+      if (this.#emit) socket.emit = this.#emit;
+      accept(socket);
     };
   }
 
@@ -242,7 +252,7 @@ export function makePort(options: PortOptions): Mux {
   // The mux treats a peer connection as provisional until the peer has authenticated.
   const acceptPeer = (socket: Socket): void => options.peers(socket, () => mux.settle(socket));
   const { maxConnections, tls: tlsContext, logger } = options;
-  const limiter = new ClientLimiter(maxConnections, options);
+  const limiter = new ClientLimiter(options);
   const routes: Route[] = [
     { name: 'peer', matcher: preface(peerPreface), accept: acceptPeer, isProvisional: true },
     ...(options.isSecondary ? [] : refusingRoutes(options, limiter)),
@@ -256,6 +266,7 @@ export function makePort(options: PortOptions): Mux {
     maxSniffBytes: sniffBytesOf(options.maxKeyBytes),
     maxConnections,
     allowsSilence: true,
+    onAccept: options.accepts?.noteAccepted,
     logger,
     ...(options.counts ? { count: options.counts.all } : {}),
   };

@@ -204,6 +204,7 @@ export class EngineServer {
       },
       relay: this.#relay,
       serving: this.#serving,
+      awaitsDisconnects: () => this.#abandonedWrites.isHolding,
       data: createRespData(requests, this.#stats, clock),
       engine: { resp: new EngineResp(link, limits, this.#stats), pages },
       watches: noWatches,

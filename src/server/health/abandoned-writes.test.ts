@@ -72,9 +72,11 @@ test('a connection whose input has passed the hold is trusted, unless its client
   assert.equal(writes.holdInput(served), undefined);
   clock.stand(3_000);
   const holds = [served, leaving].map((caller) => writes.holdInput(caller));
+  assert.ok(writes.isHolding);
   leaving.end();
   clock.pass(100);
   await Promise.all(holds);
+  assert.ok(!writes.isHolding);
   assert.equal(writes.holdInput(served), undefined);
   served.beginWait();
   served.end();

@@ -44,6 +44,7 @@ export class AbandonedWrites {
   /** The CPU time at the last tick, and its increase in the interval before. */
   #cpu = { totalMs: 0, lastIntervalMs: 0 };
   #loggedCount = 0;
+  #holdCount = 0;
   /** Set while the node has no leader. */
   #downSinceMs: number | undefined;
   /** When the last outage ended. */
@@ -53,6 +54,11 @@ export class AbandonedWrites {
 
   constructor(options: AbandonedWritesOptions) {
     this.#options = options;
+  }
+
+  /** Whether a hold is waiting for a disconnect. The node must then keep reading from its clients. */
+  get isHolding(): boolean {
+    return this.#holdCount > 0;
   }
 
   /** Starts detecting pauses. */
@@ -129,9 +135,11 @@ export class AbandonedWrites {
     const readAhead = (): number => caller.readAhead?.() ?? pendingBytes();
     for (let holds = 0; holds < maxHolds; holds++) {
       const bytes = readAhead();
+      this.#holdCount++;
       await pause(clock, holdMs);
       // On a busy node, the timer can fire before the sockets have been read.
       await new Promise(setImmediate);
+      this.#holdCount--;
       if (caller.leftAtMs !== undefined) return;
       if (readAhead() - bytes < minBacklogBytes) break;
     }

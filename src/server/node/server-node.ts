@@ -229,6 +229,7 @@ export class ServerNode {
       hidesAddresses: context.hidesAddresses,
       loadsOnDemand: context.loadsOnDemand,
       serving: group.serving,
+      awaitsDisconnects: () => group.abandonedWrites.isHolding,
       whyLoading: () => localNode.noClusterAdvice,
       disk: () => (settings.inMemory ? undefined : localNode.log),
       backup,
