@@ -86,7 +86,7 @@ export const failoverBugs = [
     check: 'linearizability',
     case: { place: 'waiting' },
     file: 'server/health/abandoned-writes.ts',
-    edits: [['leftAtMs - sentAtMs >= minWaitMs || (mayBeLate && leftAtMs >= late.sinceMs)', 'false']],
+    edits: [['leftAtMs - sentAtMs >= minWaitMs || (mayBeLate && leftAtMs >= this.#lateInput.sinceMs)', 'false']],
   },
   {
     name: 'runs-writes-before-the-disconnect',
@@ -95,7 +95,10 @@ export const failoverBugs = [
     check: 'linearizability',
     case: { place: 'socket' },
     file: 'server/health/abandoned-writes.ts',
-    edits: [['mayBeLate ? this.#hold(caller) : undefined', 'undefined']],
+    edits: [
+      ['mayBeLate ? this.#hold(caller) : undefined', 'undefined'],
+      ['hasOtherNodes() ? this.#hold(caller) : undefined', 'hasOtherNodes() ? undefined : undefined'],
+    ],
   },
   {
     name: 'misses-a-distant-disconnect',
