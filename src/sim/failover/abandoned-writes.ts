@@ -79,9 +79,9 @@ export async function abandonedWrites(site: Site): Promise<void> {
   if (count !== 1) throw new Violation('liveness', `a client that kept waiting got ${String(count)}`);
   hasty.send(() => encode('GET', 'key'));
   await site.sleep(3_000);
-  const [last] = await elsewhere.send(['EXISTS', 'last']);
-  if (last !== 1) throw new Violation('liveness', 'a write was dropped although its connection had been served');
   const [value] = await elsewhere.send(['GET', 'key']);
   if (String(value) !== 'new')
     throw new Violation('linearizability', `an abandoned write has restored ${String(value)}`);
+  const [last] = await elsewhere.send(['EXISTS', 'last']);
+  if (last !== 1) throw new Violation('liveness', 'a write was dropped although its connection had been served');
 }
