@@ -84,7 +84,9 @@ export { type Address, formatAddress, isLoopback, isUnspecified, parseAddress } 
 export { checkKnownOptions, type Known, show } from './settings/argument.ts';
 export { ArgumentError } from './settings/argument-error.ts';
 export {
+  type Duration,
   durationMs,
+  isDuration,
   looksLikeSeconds,
   missingUnitWarning,
   toDurationMs,

@@ -20,7 +20,7 @@ export type CacheErrorCode =
   | 'join-failed'
   /** A peer sent an invalid message, which was ignored. */
   | 'nonsense'
-  /** The `codec` cannot decode a value from a peer, which may run different code. It is treated as a miss. */
+  /** The `codec` or the `classes` cannot decode a value from a peer, which may run different code. It is treated as a miss. */
   | 'unreadable'
   /** The second tier is unavailable, so it does not have all writes. */
   | 'store-unavailable'

@@ -47,5 +47,6 @@ export type { ReplicaOptions } from './replica/replica-options.ts';
 export type { KeyvStore } from './tier/store.ts';
 export type { Counted } from './update/count.ts';
 export type { SureUpdater, UpdateOptions, Updater } from './update/options.ts';
+export type { ValueClass } from './value/classes.ts';
 export type { Codec, CopyMode } from './value/copy.ts';
 export type { Frozen } from './value/frozen.ts';

@@ -29,6 +29,7 @@ import {
 } from './fill/options.ts';
 import { type NetworkOptions, networkOptionNames, type ResolvedNetwork, resolveNetwork } from './net/options.ts';
 import { type KeyvStore, storeMethods } from './tier/store.ts';
+import { type Classes, resolveClasses, type ValueClass } from './value/classes.ts';
 import { type Codec, type CopyMode, copyModes } from './value/copy.ts';
 
 /** Options for `createCache`. With no options, the cache is local to this process. */
@@ -62,6 +63,8 @@ export interface CacheOptions extends NetworkOptions, DefaultOptions {
    * Default none.
    */
   readonly codec?: Codec | undefined;
+  /** The classes whose instances the cache can store, by a name that is the same on all nodes. */
+  readonly classes?: Readonly<Record<string, ValueClass>> | undefined;
 
   /** How long deletions and departed nodes are remembered. Default 100 s. */
   readonly deletionDelay?: Duration | undefined;
@@ -104,6 +107,7 @@ export interface ResolvedOptions extends ResolvedNetwork {
   readonly eviction: EvictionName;
   readonly copy: CopyMode;
   readonly codec: Codec | undefined;
+  readonly valueClasses: Classes;
   readonly deletionDelayMs: number;
   readonly historyBytes: number;
   readonly maxQueueBytes: number;
@@ -126,6 +130,7 @@ export const optionNames: Known<CacheOptions> = {
   eviction: true,
   copy: true,
   codec: true,
+  classes: true,
   deletionDelay: true,
   historyBytes: true,
   maxQueueBytes: true,
@@ -168,6 +173,7 @@ export function resolveOptions(options: CacheOptions = {}): ResolvedOptions {
     eviction: checkOneOf('eviction', eviction, evictionNames),
     copy: checkOneOf('copy', copy, copyModes),
     codec,
+    valueClasses: resolveClasses(options.classes),
     deletionDelayMs,
     historyBytes: toBytes(historyBytes, 'historyBytes'),
     maxQueueBytes: toBytes(maxQueueBytes, 'maxQueueBytes'),

@@ -1,4 +1,4 @@
-import { ArgumentError, type Known } from '#base';
+import { ArgumentError, type Duration, type Known } from '#base';
 import {
   type EntryView,
   fromV1GetResponse,
@@ -184,12 +184,12 @@ export class Client {
    * Sets a key's TTL, in milliseconds or as a string such as `'1h'`. Pass `Infinity` to remove the expiry. Returns
    * whether the key existed.
    */
-  async touch(key: Bytes, ttl: number | string, options: CallOptions = {}): Promise<boolean> {
+  async touch(key: Bytes, ttl: Duration, options: CallOptions = {}): Promise<boolean> {
     checkCall('touch', options);
     const bytes = toBytes('key', key);
     if (ttl === undefined)
       throw new ArgumentError("ttl must be milliseconds, a string such as '1h', or Infinity, got undefined");
-    const ttlMs = toTtl(typeof ttl === 'string' ? { ttl } : { ttlMs: ttl });
+    const ttlMs = toTtl(typeof ttl === 'number' ? { ttlMs: ttl } : { ttl });
     const toRequest = (stamp?: SessionStamp) => v1TouchRequest(bytes, ttlMs, stamp);
     return (await this.#write('touch', toRequest, [bytes], [key], options)).touched;
   }

@@ -59,11 +59,32 @@ export function unitWarning(name: string, ms: number, quote = ''): string {
   return `${name} has no unit, so it means ${ms} milliseconds; write ${quote}${ms}s${quote} for seconds, or ${quote}${ms}ms${quote}`;
 }
 
+/** A `Temporal.Duration`, described so that a program needs no Temporal types. */
+export interface TemporalDuration {
+  readonly [Symbol.toStringTag]: 'Temporal.Duration';
+}
+
+/** Milliseconds, a number with a unit such as `'30s'`, or a `Temporal.Duration` without years or months. */
+export type Duration = number | string | TemporalDuration;
+
+/** Whether an argument that is either a duration or an object of options is a duration. */
+export function isDuration(value: unknown): value is Duration {
+  if (typeof value !== 'object') return typeof value === 'string' || typeof value === 'number';
+  return (value as Partial<TemporalDuration> | null)?.[Symbol.toStringTag] === 'Temporal.Duration';
+}
+
+function temporalMs(duration: Temporal.Duration, option: string): number {
+  if (duration.years !== 0 || duration.months !== 0)
+    throw new ArgumentError(`${option} must have no years or months, whose length varies, got ${duration}; use days`);
+  return duration.with({ weeks: 0, days: duration.days + 7 * duration.weeks }).total('milliseconds');
+}
+
 /**
  * Converts a duration to milliseconds. Throws an `ArgumentError` that names the option, its value and what is allowed.
  */
-export function toDurationMs(duration: number | string, option: string): number {
+export function toDurationMs(duration: Duration, option: string): number {
   if (typeof duration === 'number' && !Number.isNaN(duration)) return duration;
+  if (typeof duration === 'object' && isDuration(duration)) return temporalMs(duration as Temporal.Duration, option);
   const ms = typeof duration === 'string' ? durationMs(duration) : undefined;
   // Reject a numeric string without a unit, because some libraries interpret it as seconds.
   if (ms !== undefined && ms !== 0 && /^[-\s\d.]+$/.test(duration as string))
@@ -81,7 +102,7 @@ export function toDurationMs(duration: number | string, option: string): number 
 }
 
 /** Whether a duration was probably meant in seconds, such as 30, 300 or 86400, but not 250 or 60000. */
-export function looksLikeSeconds(duration: number | string): duration is number {
+export function looksLikeSeconds(duration: Duration): duration is number {
   if (typeof duration !== 'number' || !Number.isInteger(duration) || duration <= 0) return false;
   if (duration < 100) return true;
   // Look for whole minutes, days or hours, expressed in seconds, that are not also round numbers of milliseconds.

@@ -1,5 +1,5 @@
 import { type InspectOptions, inspect } from 'node:util';
-import { ArgumentError, redactKey, show } from '#base';
+import { ArgumentError, isDuration, redactKey, show } from '#base';
 import { checkWellFormed, kindOf } from '../arguments/argument.ts';
 import { type Duration, toTtlMs } from '../arguments/duration.ts';
 import type { Entries } from '../core/memory/entries.ts';
@@ -118,7 +118,7 @@ export class MemoryNamespace<V> {
         `cannot store undefined for '${redactKey(key)}', because undefined means a cache miss; use null instead`,
       );
     const writeOptions = this.#resolveWriteOptions(options);
-    const since = typeof options === 'object' ? options.since : undefined;
+    const since = (options as SetOptions | undefined)?.since;
     if (since !== undefined && !(since instanceof Mark && since.isFrom(this.#driver.replica.replicator)))
       throw new ArgumentError("since must be a result of this cache's mark()");
     if (typeof value === 'object' && !Object.isExtensible(value)) this.#warnIfUnchanged(key, value);
@@ -314,7 +314,8 @@ export class MemoryNamespace<V> {
     subject = 'set',
   ): FillDefaults {
     if (options === undefined) return this.#defaults;
-    if (typeof options === 'object') return resolveFill(options, this.#defaults, allowedOptions, subject);
+    if (typeof options === 'object' && !isDuration(options))
+      return resolveFill(options, this.#defaults, allowedOptions, subject);
     return { ...this.#defaults, ttlMs: toTtlMs(options, 'ttl', this.#defaults.onSeconds) };
   }
 

@@ -1,4 +1,4 @@
-import { ArgumentError, type Known, show } from '#base';
+import { ArgumentError, isDuration, type Known, show } from '#base';
 import { showRedacted } from '../arguments/argument.ts';
 import type { Duration } from '../arguments/duration.ts';
 import type { SpaceMode } from '../core/memory/space.ts';
@@ -42,9 +42,7 @@ export const namespaceOptionNames: Known<NamespaceOptions> = {
 
 /** Converts the last argument of `getOrSet` and similar methods, which can be a time to live instead of options. */
 export function toFillOptions<O extends object>(optionsOrTtl: O | Duration | undefined): O | undefined {
-  return typeof optionsOrTtl === 'string' || typeof optionsOrTtl === 'number'
-    ? ({ ttl: optionsOrTtl } as unknown as O)
-    : optionsOrTtl;
+  return isDuration(optionsOrTtl) ? ({ ttl: optionsOrTtl } as unknown as O) : optionsOrTtl;
 }
 
 export function invalidKeyError(key: unknown): ArgumentError {

@@ -1,4 +1,4 @@
-import { ArgumentError, redactKey, show } from '#base';
+import { ArgumentError, isDuration, redactKey, show } from '#base';
 import { checkOneOf, checkWellFormed, kindOf } from '../arguments/argument.ts';
 import type { Duration } from '../arguments/duration.ts';
 import { noLimits, resolveLimits } from '../arguments/limits.ts';
@@ -73,7 +73,8 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     if (typeof updater !== 'function')
       throw new ArgumentError(`updater must be a function that returns the new value, got ${kindOf(updater)}`);
     this.checkReplicated('update');
-    const options = typeof optionsOrTtl === 'object' ? optionsOrTtl : { ttl: optionsOrTtl };
+    const options =
+      typeof optionsOrTtl === 'object' && !isDuration(optionsOrTtl) ? optionsOrTtl : { ttl: optionsOrTtl };
     const { ttlMs, graceMs, tags, hardTimeoutMs } = resolveFill(options, this.defaults, updateOptionNames, 'update');
     const overrides = {
       ...(options.ttl === undefined ? {} : { ttlMs }),
@@ -128,9 +129,11 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     let refreshAhead: number | boolean = this.defaults.refreshAhead;
     let isObserved = false;
     if (typeof optionsOrTtl === 'object' && optionsOrTtl !== null) {
-      if (optionsOrTtl.forceRefresh) return this.#getOrSet(key, undefined, filler, optionsOrTtl);
-      refreshAhead = optionsOrTtl.refreshAhead ?? refreshAhead;
-      isObserved = optionsOrTtl.onOutcome !== undefined;
+      // A `Temporal.Duration` has none of these properties.
+      const options = optionsOrTtl as FillOptions;
+      if (options.forceRefresh) return this.#getOrSet(key, undefined, filler, options);
+      refreshAhead = options.refreshAhead ?? refreshAhead;
+      isObserved = options.onOutcome !== undefined;
     }
     let value: V | undefined;
     try {

@@ -1,7 +1,6 @@
-import { ArgumentError, looksLikeSeconds, parseSize, show, toDurationMs } from '#base';
+import { ArgumentError, type Duration, looksLikeSeconds, parseSize, show, toDurationMs } from '#base';
 
-/** Milliseconds, or a number with a unit: `'250ms'`, `'30s'`, `'5m'`, `'2h'`, `'1d'`, `'1w'`. */
-export type Duration = number | string;
+export type { Duration };
 
 /** Maximum delay of a Node.js timer, in milliseconds. A longer timer fires immediately. */
 export const maxTimerMs: number = 2 ** 31 - 1;

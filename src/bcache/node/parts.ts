@@ -128,7 +128,7 @@ export class Parts {
       },
       onWrite: tier && ((change) => tier.write(change)),
       onUnreadable: (namespace, key, cause) => {
-        const message = `this node's codec cannot decode the value of ${show(redactKey(key))} from another node, which may be running different code. The key is treated as missing on this node`;
+        const message = `this node cannot decode the value of ${show(redactKey(key))} from another node, which may be running different code: ${cause.message}. The key is treated as missing on this node`;
         reporter.report(new CacheError('unreadable', message, { cause }), { namespace, key });
       },
       onTooLarge: (namespace, key, bytes) => {

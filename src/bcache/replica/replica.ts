@@ -94,7 +94,7 @@ export class Replica {
   #suspendedMs = 0;
 
   constructor(options: ReplicaOptions) {
-    this.#copier = createCopier(options.copy, options.codec);
+    this.#copier = createCopier(options.copy, options.codec, options.valueClasses);
     this.#isShared = options.isShared;
     this.#onWrite = options.onWrite;
     this.#store = new LocalStore({

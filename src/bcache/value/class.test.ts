@@ -42,7 +42,9 @@ test('an instance that would lose its methods is refused, as is a subclass of Se
     'a class': Object.create({ inherited: () => 1 }, { own: { value: 1, enumerable: true } }),
   };
   for (const [name, value] of Object.entries(refused)) {
-    const message = new RegExp(`at \\.list\\[0\\] is an instance of ${name === 'a class' ? 'Object' : name} .*codec`);
+    const message = new RegExp(
+      `at \\.list\\[0\\] is an instance of ${name === 'a class' ? 'Object' : name} .*classes option`,
+    );
     assert.throws(() => cache.set('k', { list: [value] }), { code: 'not-cloneable', message }, name);
   }
   assert.equal(cache.has('k'), false);
@@ -65,7 +67,7 @@ test('plain data is allowed, whatever created it: rows of databases, fake dates 
     [[row], [{ id: 7 }]],
     [Rows.make({ id: 1 }), [{ id: 1 }]],
     [new (class MockDate extends Date {})(5), new Date(5)],
-    [Object.assign(Object.create(null), { a: 1 }), { a: 1 }],
+    [Object.assign(Object.create(null), { a: 1 }), { __proto__: null, a: 1 }],
     [Object.freeze({ a: Object.freeze([1]) }), { a: [1] }],
     [new Proxy({ a: 1 }, {}), { a: 1 }],
     [Buffer.from('abc').subarray(1), Buffer.from('bc')],
@@ -94,7 +96,7 @@ test('values from another realm, as in Jest, are returned as values of this one'
   ];
   for (const source of sources) {
     const text = source === '{}' ? '({})' : source;
-    const own: unknown = text === 'Object.create(null)' ? {} : runInThisContext(text);
+    const own: unknown = runInThisContext(text);
     assert.deepStrictEqual(cache.set('k', runInNewContext(text)).get('k'), own, text);
   }
   const error = cache.set('k', runInNewContext('new TypeError("wrong", { cause: 1 })')).get('k') as Error;
@@ -154,7 +156,7 @@ test('a value that the codec of a node cannot decode counts as missing there, re
   a.set('k', 'new shape').set('last', 1);
   await until('b has the later values', () => b.has('last'));
   assert.deepEqual([b.get('k'), a.get('k'), b.get('other')], [undefined, 'new shape', 1]);
-  assert.match(errors.join(), /^unreadable this node's codec cannot decode the value of "k"/);
+  assert.match(errors.join(), /^unreadable this node cannot decode the value of "k"/);
   // b coordinates some of these keys.
   for (let i = 0; i < 10; i++) assert.equal(await a.update(`u${i}`, () => 'new shape'), 'new shape');
   assert.equal(await b.getOrSet('k', () => 'own'), 'own');

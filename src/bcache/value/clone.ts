@@ -1,3 +1,4 @@
+import { buildInstance, builtInClasses, type Classes, type NamedClass } from './classes.ts';
 import { decodeValue } from './decode.ts';
 import { encodeValue } from './encode.ts';
 import type { ViewConstructor } from './tag.ts';
@@ -7,20 +8,35 @@ import type { ViewConstructor } from './tag.ts';
  * `shouldFreeze` is set, the copied objects and arrays are frozen too. Set `hasReferences` if the value may contain the
  * same object more than once.
  */
-export function cloneValue(value: unknown, shouldFreeze: boolean, hasReferences: boolean): unknown {
-  const cloner = new Cloner(shouldFreeze, hasReferences);
+export function cloneValue(
+  value: unknown,
+  shouldFreeze: boolean,
+  hasReferences: boolean,
+  classes: Classes = builtInClasses,
+): unknown {
+  const cloner = new Cloner(shouldFreeze, hasReferences, classes);
   const copy = cloner.clone(value);
-  return cloner.isComplete ? copy : decodeValue(encodeValue(value), shouldFreeze).value;
+  return cloner.isComplete ? copy : recode(value, shouldFreeze, classes);
+}
+
+/** Copies any supported value, by encoding and decoding it. */
+export function recode(value: unknown, shouldFreeze: boolean, classes: Classes): unknown {
+  if (typeof value !== 'object') return value;
+  return decodeValue(encodeValue(value, false, classes), shouldFreeze, classes).value;
 }
 
 class Cloner {
   readonly #shouldFreeze: boolean;
+  readonly #classes: Classes;
+  readonly #hasOwnClasses: boolean;
   /** The copy of each object so far, which preserves shared and circular references. Undefined if there are none. */
   readonly #copies: Map<object, object> | undefined;
   /** False if the value has a rare type that only the decoder can build, such as an error. */
   isComplete = true;
 
-  constructor(shouldFreeze: boolean, hasReferences: boolean) {
+  constructor(shouldFreeze: boolean, hasReferences: boolean, classes: Classes) {
+    this.#classes = classes;
+    this.#hasOwnClasses = classes.hasOwn;
     this.#shouldFreeze = shouldFreeze;
     this.#copies = hasReferences ? new Map() : undefined;
   }
@@ -29,12 +45,21 @@ class Cloner {
     if (typeof value !== 'object' || value === null) return value;
     const existingCopy = this.#copies?.get(value);
     if (existingCopy !== undefined) return existingCopy;
+    if (this.#hasOwnClasses) {
+      const valueClass = this.#classes.byPrototype.get(Object.getPrototypeOf(value));
+      if (valueClass !== undefined) return valueClass.immutable ? value : this.#cloneInstance(valueClass, value);
+    }
     if (value instanceof Date) return this.#register(value, new Date(value.getTime()));
     if (!Object.isExtensible(value)) return value;
     if (Array.isArray(value)) return this.#cloneArray(value);
     return Object.getPrototypeOf(value) === Object.prototype
       ? this.#clonePlainObject(value)
       : this.#cloneBuiltIn(value);
+  }
+
+  /** The data may be the instance's own memory, so it is copied too. */
+  #cloneInstance(valueClass: NamedClass, value: object): object {
+    return this.#register(value, buildInstance(valueClass, recode(valueClass.encode(value), false, this.#classes)));
   }
 
   #clonePlainObject(value: object): object {
@@ -52,7 +77,15 @@ class Cloner {
     return this.#shouldFreeze ? Object.freeze(copy) : copy;
   }
 
+  /** This is twice as fast as with `Object.create(null)`, which is a hash table. */
+  #cloneBareObject(value: Readonly<Record<string, unknown>>): object {
+    const copy = this.#register(value, Object.setPrototypeOf({}, null));
+    for (const key in value) copy[key] = this.clone(value[key]);
+    return this.#shouldFreeze ? Object.freeze(copy) : copy;
+  }
+
   #cloneBuiltIn(value: object): object {
+    if (Object.getPrototypeOf(value) === null) return this.#cloneBareObject(value as Record<string, unknown>);
     if (value instanceof Map) {
       const copy = this.#register(value, new Map());
       for (const [key, item] of value) copy.set(this.clone(key), this.clone(item));

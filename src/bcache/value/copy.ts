@@ -1,5 +1,6 @@
 import { type Stored, UnreadableValue, type ValueCodec } from '../core/record/entry.ts';
-import { cloneValue } from './clone.ts';
+import { builtInClasses, type Classes } from './classes.ts';
+import { cloneValue, recode } from './clone.ts';
 import { decodeValue } from './decode.ts';
 import { encodeValue } from './encode.ts';
 import { ValueMeter } from './meter.ts';
@@ -36,44 +37,44 @@ export interface Copier extends ValueCodec {
   draft(value: unknown): unknown;
 }
 
-export function createCopier(mode: CopyMode, codec?: Codec): Copier {
+export function createCopier(mode: CopyMode, codec?: Codec, classes: Classes = builtInClasses): Copier {
   const meter = new ValueMeter();
   return {
-    ...(codec === undefined ? plainCopier(mode) : codecCopier(mode, codec)),
+    ...(codec === undefined ? plainCopier(mode, classes) : codecCopier(mode, codec, classes)),
     measure: (bytes) => meter.measure(bytes),
   };
 }
 
-function plainCopier(mode: CopyMode): Omit<Copier, 'measure'> {
+function plainCopier(mode: CopyMode, classes: Classes): Omit<Copier, 'measure'> {
   // In `freeze` mode, objects with mutable parts stay unfrozen, which tells `cloneValue` what it must copy.
   const freeze = mode === 'freeze' ? 'immutable' : mode === 'share';
   const valuesWithReferences = new WeakSet<object>();
   const rejectsClasses = mode !== 'none';
   const decode = (bytes: Uint8Array): Stored => {
-    const { value, hasMutable, hasReferences } = decodeValue(bytes, freeze);
+    const { value, hasMutable, hasReferences } = decodeValue(bytes, freeze, classes);
     const cloneOnGet = mode === 'clone' ? isObject(value) : mode === 'freeze' && hasMutable;
     if (cloneOnGet && hasReferences) valuesWithReferences.add(value as object);
     return { value, cloneOnGet };
   };
   return {
-    encode: (value) => encodeValue(value, rejectsClasses),
+    encode: (value) => encodeValue(value, rejectsClasses, classes),
     decode,
     store: (value, bytes) => (mode === 'none' || !isObject(value) ? storePlain(value) : decode(bytes)),
-    clone: (value) => cloneValue(value, mode === 'freeze', valuesWithReferences.has(value as object)),
-    draft: (value) => (mode === 'none' || !isObject(value) ? value : decodeValue(encodeValue(value)).value),
+    clone: (value) => cloneValue(value, mode === 'freeze', valuesWithReferences.has(value as object), classes),
+    draft: (value) => (mode === 'none' ? value : recode(value, false, classes)),
   };
 }
 
-function codecCopier(mode: CopyMode, codec: Codec): Omit<Copier, 'measure'> {
+function codecCopier(mode: CopyMode, codec: Codec, classes: Classes): Omit<Copier, 'measure'> {
   const rejectsClasses = true;
-  const encode = (value: unknown): Uint8Array => encodeValue(codec.encode(value), rejectsClasses);
+  const encode = (value: unknown): Uint8Array => encodeValue(codec.encode(value), rejectsClasses, classes);
   const decode = (bytes: Uint8Array): Stored => {
-    const { value: stored } = decodeValue(bytes);
+    const { value: stored } = decodeValue(bytes, false, classes);
     try {
       const value = codec.decode(stored);
       return { value, cloneOnGet: mode !== 'none' && mode !== 'share' && isObject(value) };
     } catch (cause) {
-      throw new UnreadableValue("this node's codec cannot decode a value", { cause });
+      throw new UnreadableValue('its codec has failed', { cause });
     }
   };
   const clone = (value: unknown): unknown => decode(encode(value)).value;

@@ -43,9 +43,9 @@ test('with the recipe of the manual, rows of decimal.js, bson and pg return with
       json: column(3802, '{"a.b":[1,null],"_bsontype":"ObjectId"}'),
     };
     const hub = new MemoryHub();
-    const first = await createCache({ codec, bus: hub.bus('a') });
+    const first = await createCache({ classes, bus: hub.bus('a') });
     assert.deepEqual(await first.getOrSet('rows', () => [row]), [row]);
-    const second = await createCache({ codec, bus: hub.bus('b') });
+    const second = await createCache({ classes, bus: hub.bus('b') });
     await second.ready();
     for (const node of [first, second]) assert.deepEqual(node.get('rows'), [row]);`));
 
@@ -53,9 +53,17 @@ test('both remedies of the error work for each of these classes', () =>
   run(`
     const plain = await createCache();
     for (const value of Object.values(instances)) {
-      const message = /; replace it with plain data, or convert this class with the codec option; see "Database rows"/;
+      const message = /; replace it with plain data, or add this class to the classes option; see "Database rows"/;
       assert.throws(() => plain.set('k', { value }), { code: 'not-cloneable', message });
       const data = JSON.parse(JSON.stringify(value));
       assert.deepEqual(plain.set('k', data).get('k'), data);
       assert.deepEqual(cache.set('k', value).get('k'), value);
     }`));
+
+test('superjson works as a codec', () =>
+  run(`
+    const { default: superjson } = await import('superjson');
+    const isApplicable = (value) => value instanceof Decimal;
+    superjson.registerCustom({ isApplicable, serialize: String, deserialize: (text) => new Decimal(text) }, 'decimal');
+    const withCodec = await createCache({ codec: { encode: superjson.serialize, decode: superjson.deserialize } });
+    assert.deepEqual(withCodec.set('k', [instances.price]).get('k'), [instances.price]);`));

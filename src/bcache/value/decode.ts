@@ -1,4 +1,6 @@
-import { BytesError } from '#base';
+import { BytesError, show } from '#base';
+import { extendedFormat, UnreadableValue } from '../core/record/entry.ts';
+import { buildInstance, builtInClasses, type Classes } from './classes.ts';
 import { readLatin1 } from './short-text.ts';
 import { formatVersion, maxDepth, Tag, viewKinds } from './tag.ts';
 
@@ -17,13 +19,13 @@ type Freeze = boolean | 'immutable';
  * Decodes the output of `encodeValue`, or throws a `BytesError` if it is invalid. The result shares no memory with
  * `bytes`. If `freeze` is true, objects and arrays are frozen. If it is `'immutable'`, they are frozen only if they
  * contain nothing mutable. Maps, sets, dates, regular expressions and binary data cannot be frozen, and `hasMutable`
- * reports whether the value contains any.
+ * reports whether the value contains any. Throws an `UnreadableValue` if the value needs a class that this node lacks.
  */
-export function decodeValue(bytes: Uint8Array, freeze: Freeze = false): Decoded {
+export function decodeValue(bytes: Uint8Array, freeze: Freeze = false, classes: Classes = builtInClasses): Decoded {
   const buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  if (buffer[0] !== formatVersion)
-    throw new BytesError(`value has format ${buffer[0] ?? 'none'}, but this version supports format ${formatVersion}`);
-  const decoder = new Decoder(buffer, freeze);
+  if (buffer[0] !== formatVersion && buffer[0] !== extendedFormat)
+    throw new BytesError(`value has format ${buffer[0] ?? 'none'}, but this version supports only 1 and 2`);
+  const decoder = new Decoder(buffer, freeze, classes);
   const value = decoder.read(0);
   decoder.end();
   return { value, hasMutable: decoder.hasMutable, hasReferences: decoder.hasReferences };
@@ -33,6 +35,7 @@ export function decodeValue(bytes: Uint8Array, freeze: Freeze = false): Decoded 
 class Decoder {
   readonly #buffer: Buffer;
   readonly #freeze: Freeze;
+  readonly #classes: Classes;
   /** Starts after the version byte. */
   #offset = 1;
   /**
@@ -48,7 +51,8 @@ class Decoder {
   hasMutable = false;
   hasReferences = false;
 
-  constructor(buffer: Buffer, freeze: Freeze) {
+  constructor(buffer: Buffer, freeze: Freeze, classes: Classes) {
+    this.#classes = classes;
     this.#buffer = buffer;
     this.#freeze = freeze;
   }
@@ -123,18 +127,49 @@ class Decoder {
       case Tag.view:
         return this.#readView();
       case Tag.error:
-        return this.#readError(depth);
+        return this.#readError(depth, false);
       case Tag.boxed:
         return this.#readBoxed(depth);
       default:
-        throw new BytesError(`value has unknown tag ${tag} at offset ${this.#offset - 1}`);
+        return this.#readExtended(tag, depth);
     }
   }
 
-  #readPlainObject(depth: number): object {
+  #readExtended(tag: number, depth: number): object {
+    if (this.#buffer[0] === extendedFormat) {
+      if (tag === Tag.instance) return this.#readInstance(depth);
+      if (tag === Tag.bareObject) return this.#readPlainObject(depth, true);
+      if (tag === Tag.errorWithFields) return this.#readError(depth, true);
+    }
+    throw this.#unknown(`tag ${tag}`);
+  }
+
+  /** In `extendedFormat`, an unknown type comes from a later version, and not from damage. */
+  #unknown(what: string): Error {
+    const message = `value has unknown ${what} at offset ${this.#offset - 1}`;
+    return this.#buffer[0] === extendedFormat ? new UnreadableValue(message) : new BytesError(message);
+  }
+
+  #readInstance(depth: number): object {
+    const name = this.#text(this.#u8());
+    const valueClass = this.#classes.byName.get(name);
+    if (valueClass === undefined) throw new UnreadableValue(`the classes option of this node lacks ${show(name)}`);
+    // The data belongs to the instance, so it has its own references, and is not frozen.
+    const inner = new Decoder(this.#buffer, false, this.#classes);
+    inner.#offset = this.#offset;
+    inner.#elementCount = this.#elementCount;
+    const data = inner.read(depth + 1);
+    this.#offset = inner.#offset;
+    this.#elementCount = inner.#elementCount;
+    const instance = this.#register(buildInstance(valueClass, data));
+    return valueClass.immutable ? instance : this.#markMutable(instance);
+  }
+
+  #readPlainObject(depth: number, isBare = false): object {
     const count = this.#readCount(2);
     const mutablePartsBefore = this.#mutableParts;
-    const object = this.#register(newObject(count));
+    // `Object.create(null)` would be a hash table of several times the size.
+    const object = this.#register<Plain>(isBare ? Object.setPrototypeOf({}, null) : newObject(count));
     for (let i = 0; i < count; i++) {
       const key = this.#text(this.#u8());
       const value = this.read(depth + 1);
@@ -174,7 +209,7 @@ class Decoder {
 
   #readView(): object {
     const kind = viewKinds[this.#u8()];
-    if (kind === undefined) throw new BytesError(`value has an unknown typed array kind at offset ${this.#offset - 1}`);
+    if (kind === undefined) throw this.#unknown('typed array kind');
     const bytes = this.#readArrayBuffer();
     if (kind === Uint8Array && this.#wasLastLengthPadded) return this.#markMutable(this.#register(Buffer.from(bytes)));
     try {
@@ -195,18 +230,28 @@ class Decoder {
     }
   }
 
-  #readError(depth: number): object {
+  #readError(depth: number, hasFields: boolean): object {
     const mutablePartsBefore = this.#mutableParts;
     const name = this.#text(this.#u8());
     const message = this.#text(this.#u8());
     // As with structured clone, the error's name determines its class.
-    const type = errorTypes.get(name) ?? Error;
+    const type = (hasFields ? allErrorTypes : errorTypes).get(name) ?? Error;
     const error = this.#register(newError(type));
     const stack = this.read(depth + 1);
     defineNonEnumerable(error, 'message', message);
     defineNonEnumerable(error, 'stack', stack);
     if (name !== error.name) defineNonEnumerable(error, 'name', name);
     if (this.#u8() === Tag.true) defineNonEnumerable(error, 'cause', this.read(depth + 1));
+    for (let i = hasFields ? this.#readCount(3) : 0; i > 0; i--) {
+      const field = this.#text(this.#u8());
+      const enumerable = this.#u8() === Tag.true;
+      Object.defineProperty(error, field, {
+        value: this.read(depth + 1),
+        enumerable,
+        writable: true,
+        configurable: true,
+      });
+    }
     return this.#freezeIfRequired(error, mutablePartsBefore);
   }
 
@@ -320,10 +365,17 @@ class Decoder {
   }
 }
 
-const errorTypes = new Map(
+const errorTypes = new Map<string, ErrorType>(
   [EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError].map((type) => [type.name, type]),
 );
 
+const allErrorTypes = new Map<string, ErrorType>([
+  ...errorTypes,
+  ['AggregateError', AggregateError],
+  ['SuppressedError', SuppressedError],
+]);
+
+type ErrorType = new (...args: never[]) => Error;
 type Plain = Record<string, unknown>;
 
 /** V8 keeps the properties of a larger object in a hash table. */
@@ -358,10 +410,10 @@ function makeSparse(object: Plain): void {
 }
 
 /** Creates an error without a stack trace, which would keep the decoder and its bytes in memory. */
-function newError(type: new (message: string) => Error): Error {
+function newError(type: ErrorType): Error {
   const { stackTraceLimit } = Error;
   Reflect.set(Error, 'stackTraceLimit', 0);
-  const error = new type('');
+  const error = Reflect.construct(Error, [''], type);
   Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
   return error;
 }

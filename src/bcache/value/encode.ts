@@ -1,9 +1,11 @@
 import { types } from 'node:util';
 import { unreachable } from '#base';
+import { extendedFormat } from '../core/record/entry.ts';
 import { CacheError } from '../errors.ts';
 import { type BuiltIn, builtInOf, lostClassName } from './class.ts';
+import { builtInClasses, type Classes, type NamedClass } from './classes.ts';
 import { describeHiddenData } from './hidden.ts';
-import { formatVersion, maxDepth, Tag, viewKinds } from './tag.ts';
+import { firstExtendedView, formatVersion, maxDepth, Tag, viewKinds } from './tag.ts';
 import { ValueWriter } from './writer.ts';
 
 /**
@@ -14,13 +16,15 @@ import { ValueWriter } from './writer.ts';
  * The result is a version byte followed by one value in the format of `tag.ts`. V8's format is not used because it
  * varies between Node.js versions, which may be mixed in one cluster.
  */
-export function encodeValue(value: unknown, rejectsClasses = false): Uint8Array {
+export function encodeValue(value: unknown, rejectsClasses = false, classes: Classes = builtInClasses): Uint8Array {
   // A getter on the value may re-enter the cache while the value is being encoded.
   const encoder = sharedEncoder.isBusy ? new Encoder() : sharedEncoder;
-  encoder.start(rejectsClasses);
+  encoder.start(rejectsClasses, classes);
   try {
     encoder.write(value, 0);
-    return encoder.copy();
+    const bytes = encoder.copy();
+    if (encoder.isExtended) bytes[0] = extendedFormat;
+    return bytes;
   } finally {
     encoder.end();
   }
@@ -43,10 +47,15 @@ class Encoder extends ValueWriter {
   /** The path to the current part, indexed by depth. It is formatted only for errors. */
   readonly #steps: Step[] = [];
   #rejectsClasses = false;
+  #classes = builtInClasses;
   isBusy = false;
+  /** Whether the value needs `extendedFormat`. */
+  isExtended = false;
 
-  start(rejectsClasses: boolean): void {
+  start(rejectsClasses: boolean, classes: Classes): void {
     this.isBusy = true;
+    this.isExtended = false;
+    this.#classes = classes;
     this.#rejectsClasses = rejectsClasses;
     this.tag(formatVersion);
   }
@@ -97,13 +106,28 @@ class Encoder extends ValueWriter {
     if (depth > maxDepth)
       throw notCloneableError(this.#path(depth), `an object nested more than ${maxDepth} levels deep`);
     if (this.#tryWriteReference(value)) return;
+    const prototype = Object.getPrototypeOf(value) as object | null;
+    const isArray = Array.isArray(value);
+    if (isArray && prototype === Array.prototype) this.#writeArray(value, depth);
+    else if (!isArray && prototype === Object.prototype) this.#writePlainObject(value, depth);
+    else this.#writeOtherObject(value, prototype, depth);
+  }
+
+  #writeOtherObject(value: object, prototype: object | null, depth: number): void {
+    const valueClass = this.#classes.byPrototype.get(prototype);
+    if (valueClass !== undefined) {
+      this.#writeInstance(valueClass, value, depth);
+      return;
+    }
     if (Array.isArray(value)) {
+      this.#checkClass(value, 'array', depth);
       this.#writeArray(value, depth);
       return;
     }
-    const prototype = Object.getPrototypeOf(value) as object | null;
-    if (prototype === Object.prototype || prototype === null) {
-      this.#writePlainObject(value, depth);
+    if (prototype === null) {
+      if (isRawJson(value)) throw notCloneableError(this.#path(depth), 'a result of JSON.rawJSON');
+      this.isExtended = true;
+      this.#writePlainObject(value, depth, Tag.bareObject);
       return;
     }
     if (ArrayBuffer.isView(value)) {
@@ -173,13 +197,29 @@ class Encoder extends ValueWriter {
     if (name === undefined) return;
     // Spreading the instance, or `copy: 'none'`, fails for classes with own functions or hidden fields.
     const remedy =
-      'replace it with plain data, or convert this class with the codec option; see "Database rows" in docs/bcache/reference.md';
+      'replace it with plain data, or add this class to the classes option; see "Database rows" in docs/bcache/reference.md';
     throw notCloneableError(this.#path(depth), `an instance of ${name} and would lose its methods`, remedy);
   }
 
-  #writePlainObject(value: object, depth: number): void {
+  /** The data has its own references, so that the instance shares no memory with the rest of the value. */
+  #writeInstance(valueClass: NamedClass, value: object, depth: number): void {
+    this.isExtended = true;
+    this.tag(Tag.instance);
+    this.text(valueClass.name);
+    const [objects, indexByObject] = [this.#objects, this.#indexByObject];
+    this.#objects = [];
+    this.#indexByObject = undefined;
+    this.#writeChild(valueClass.encode(value), unlabeledStep, depth);
+    this.#objects = objects;
+    this.#indexByObject = indexByObject;
+  }
+
+  #writePlainObject(value: object, depth: number, tag: number = Tag.object): void {
     const keys = Object.keys(value);
-    this.tag(Tag.object);
+    // Elsewhere, symbols are mostly a library's annotations, and looking for them would slow down every write.
+    if (keys.length === 0 && hasSymbolData(value))
+      throw notCloneableError(this.#path(depth), 'an object that has only symbols as keys');
+    this.tag(tag);
     this.varint(keys.length);
     for (const key of keys) {
       this.text(key);
@@ -188,7 +228,6 @@ class Encoder extends ValueWriter {
   }
 
   #writeArray(value: readonly unknown[], depth: number): void {
-    if (Object.getPrototypeOf(value) !== Array.prototype) this.#checkClass(value, 'array', depth);
     this.tag(Tag.array);
     this.varint(value.length);
     for (let i = 0; i < value.length; i++) {
@@ -207,6 +246,7 @@ class Encoder extends ValueWriter {
       if (kind < 0) throw notCloneableError(this.#path(depth), `a ${name}`);
       if (!Buffer.isBuffer(value)) this.#checkClass(value, name === 'DataView' ? 'other' : 'view', depth);
     }
+    if (kind >= firstExtendedView) this.isExtended = true;
     this.tag(Tag.view);
     this.tag(kind);
     const bytes = new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
@@ -214,13 +254,22 @@ class Encoder extends ValueWriter {
   }
 
   #writeError(value: Error, depth: number): void {
-    this.tag(Tag.error);
+    const fields = fieldsOf(value);
+    this.tag(fields.length === 0 ? Tag.error : Tag.errorWithFields);
     this.text(value.name);
     this.text(value.message);
     this.#writeChild(value.stack, unlabeledStep, depth);
     const hasCause = 'cause' in value;
     this.tag(hasCause ? Tag.true : Tag.false);
     if (hasCause) this.#writeChild(value.cause, 'cause', depth);
+    if (fields.length === 0) return;
+    this.isExtended = true;
+    this.varint(fields.length);
+    for (const name of fields) {
+      this.text(name);
+      this.tag(isEnumerable(value, name) ? Tag.true : Tag.false);
+      this.#writeChild(Reflect.get(value, name), name, depth);
+    }
   }
 
   /** Writes a reference and returns true if the object was written before. Otherwise, remembers the object. */
@@ -253,6 +302,29 @@ const viewName = Object.getOwnPropertyDescriptor(
   Object.getPrototypeOf(Uint8Array.prototype) as object,
   Symbol.toStringTag,
 )!.get as (this: unknown) => string | undefined;
+
+const { isRawJSON: isRawJson } = JSON as unknown as { isRawJSON(value: unknown): boolean };
+
+const basicErrorFields = new Set(['name', 'message', 'stack', 'cause']);
+/** The data of `AggregateError` and `SuppressedError`. */
+const hiddenErrorFields = new Set(['errors', 'error', 'suppressed']);
+
+/** Returns the names of an error's additional data, such as `code`. */
+function fieldsOf(error: Error): string[] {
+  return Object.getOwnPropertyNames(error).filter(
+    (name) => hiddenErrorFields.has(name) || (isEnumerable(error, name) && !basicErrorFields.has(name)),
+  );
+}
+
+function hasSymbolData(value: object): boolean {
+  return Object.getOwnPropertySymbols(value).some(
+    (symbol) => isEnumerable(value, symbol) && typeof Reflect.get(value, symbol) !== 'function',
+  );
+}
+
+function isEnumerable(value: object, name: PropertyKey): boolean {
+  return Object.prototype.propertyIsEnumerable.call(value, name);
+}
 
 function formatStep(step: Step): string {
   if (typeof step === 'object') return step.label;

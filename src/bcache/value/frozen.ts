@@ -12,7 +12,8 @@ export type Frozen<T> = unknown extends T
         ? Set<Frozen<V>>
         : { readonly [K in keyof T]: Frozen<T[K]> };
 
-/** Primitives, and objects that are copied for each reader. */
+/** Primitives, Temporal values, and objects that are copied for each reader. */
 type Copied =
   | (string | number | boolean | bigint | symbol | null | undefined)
-  | (Date | RegExp | ArrayBuffer | ArrayBufferView);
+  | (Date | RegExp | ArrayBuffer | ArrayBufferView)
+  | { readonly [Symbol.toStringTag]: `Temporal.${string}` };

@@ -20,6 +20,8 @@ const heap = {
   view: 200,
   regexp: 200,
   error: 300,
+  /** An instance of a registered class, such as a Temporal value with its native part. */
+  instance: 200,
 } as const;
 
 /** The part of a value's memory that is already covered by the per-key overhead documented in the manual. */
@@ -84,6 +86,9 @@ export class ValueMeter {
         return boxedBytes(this.#skip());
       case Tag.object:
         return this.#measureObject();
+      case Tag.bareObject:
+        // Its properties beyond the first four are in a separate array.
+        return heap.pointer * 3 + this.#measureObject();
       case Tag.array: {
         const length = this.#varint();
         return heap.array + length * heap.pointer + this.#measureValues(length);
@@ -108,10 +113,16 @@ export class ValueMeter {
       case Tag.arrayBuffer:
         return heap.view + this.#skip();
       case Tag.error:
-        // The name, message and stack, followed by a flag and the optional cause.
-        return (
-          heap.error + this.#measureValues(3) + (this.#bytes[this.#offset++] === Tag.true ? this.#measureValue() : 0)
-        );
+        return this.#measureError();
+      case Tag.errorWithFields: {
+        const basicBytes = this.#measureError();
+        // Each field has a name, a flag and a value.
+        return basicBytes + this.#measureValues(3 * this.#varint());
+      }
+      case Tag.instance:
+        // The name is not stored with the instance. Its data is the best available estimate of its fields.
+        this.#measureValue();
+        return heap.instance + this.#measureValue();
       case Tag.boxed:
         return heap.object + heap.pointer + this.#measureValue();
       case Tag.reference:
@@ -120,6 +131,11 @@ export class ValueMeter {
       default:
         return 0;
     }
+  }
+
+  /** Measures the name, message and stack, which a flag and the optional cause follow. */
+  #measureError(): number {
+    return heap.error + this.#measureValues(3) + (this.#bytes[this.#offset++] === Tag.true ? this.#measureValue() : 0);
   }
 
   #measureValues(count: number): number {

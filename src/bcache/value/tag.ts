@@ -42,6 +42,13 @@ export const Tag = {
   boxed: 22,
   /** varint: the n-th object of this value, counted in the order in which they begin */
   reference: 23,
+  // The following tags require `extendedFormat`.
+  /** the name of a class (`classes.ts`), its data; references within the data count from its start */
+  instance: 24,
+  /** like `object`, without a prototype */
+  bareObject: 25,
+  /** like `error`, then varint count, (text, is enumerable, value)* */
+  errorWithFields: 26,
 } as const;
 
 /** Typed arrays by number. Append only. */
@@ -58,7 +65,10 @@ export const viewKinds: readonly ViewConstructor[] = [
   BigInt64Array,
   BigUint64Array,
   DataView,
+  Float16Array,
 ];
+/** This and all later kinds require `extendedFormat`. */
+export const firstExtendedView = 12;
 
 export interface ViewConstructor {
   readonly name: string;
@@ -66,7 +76,7 @@ export interface ViewConstructor {
   new (buffer: ArrayBuffer, byteOffset?: number, length?: number): ArrayBufferView;
 }
 
-/** The format version, written as one byte before the value. */
+/** The format version, written as one byte before the value, unless that needs `extendedFormat`. */
 export const formatVersion = 1;
 /** Values nested deeper than this are rejected by both the encoder and the decoder. */
 export const maxDepth = 500;

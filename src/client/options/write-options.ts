@@ -1,4 +1,4 @@
-import { ArgumentError, type Known, looksLikeSeconds, show, toDurationMs, unitWarning } from '#base';
+import { ArgumentError, type Duration, type Known, looksLikeSeconds, show, toDurationMs, unitWarning } from '#base';
 import { type Condition, ConditionType, maxDurationMs, noTtl, type WriteInit } from '#protocol';
 import { type Bytes, checkBoolean, checkInteger, toBytes } from './argument.ts';
 
@@ -35,7 +35,7 @@ export type DeleteCondition = Omit<IfPresent, 'ifAbsent'> | Omit<IfRevision, 'if
  */
 export interface TtlOptions {
   /** TTL in milliseconds or as a string such as `'30s'` or `'1h'`, as in bcache. `Infinity` means no expiry. */
-  readonly ttl?: number | string | undefined;
+  readonly ttl?: Duration | undefined;
   /** TTL in milliseconds. `Infinity` means no expiry. */
   readonly ttlMs?: number | undefined;
 }

@@ -4,9 +4,10 @@
 // For example, node A sets 100 keys in one turn. It sends the namespace to node B only once, and encodes the time of
 // each record as the difference from the previous record.
 
-import { type ByteReader, BytesError, type ByteWriter, fromUtf8, utf8 } from '#base';
+import { ByteReader, BytesError, ByteWriter, fromUtf8, utf8 } from '#base';
 import { type Change, ChangeKind, maxTags, noBytes, noTags } from './change.ts';
 import { latestStamp } from './cluster-time.ts';
+import { extendedFormat } from './entry.ts';
 
 /*
  * One change, inside a run of changes. Its stamp is the time of the write, and its dot the time at which it was issued.
@@ -45,7 +46,8 @@ const maxNameBytes = 64 * 1024;
  * Encodes a change. Throws a `BytesError` if `readChange` would reject it, because the receiver would drop the whole
  * run.
  */
-export function writeChange(writer: ByteWriter, run: Run, change: Change): void {
+export function writeChange(writer: ByteWriter, run: Run, record: Change): void {
+  const change = record.value[0] === extendedFormat ? disguise(record) : record;
   checkVersion(change.stamp, change.dot);
   checkName(change.space, 'namespace');
   checkName(change.key, 'key');
@@ -95,7 +97,23 @@ export function readChange(reader: ByteReader, run: Run, origin: string, isHeadO
   const value = !isHeadOnly && kind === ChangeKind.set ? reader.bytes() : noBytes;
   run.dot = dot;
   run.space = space;
-  return { kind, space, key, stamp, dot, origin, expiresAtMs, graceMs, tags, value };
+  const change = { kind, space, key, stamp, dot, origin, expiresAtMs, graceMs, tags, value };
+  return value[0] === extendedFormat ? reveal(change) : change;
+}
+
+/**
+ * Makes a record look long expired, and moves its real expiry into the value. Version 0.13.0 does not decode an expired
+ * value, but still removes the key's older value, and relays the record unchanged.
+ */
+function disguise(change: Change): Change {
+  const writer = new ByteWriter(change.value.length + 32).u8(extendedFormat);
+  writer.varint(Math.ceil(change.expiresAtMs)).varint(Math.ceil(change.graceMs)).bytes(change.value);
+  return { ...change, expiresAtMs: 1, graceMs: 0, value: writer.finish() };
+}
+
+function reveal(change: Change): Change {
+  const reader = new ByteReader(change.value, 1);
+  return { ...change, expiresAtMs: reader.varint(), graceMs: reader.varint(), value: reader.bytes() };
 }
 
 function checkVersion(stamp: number, dot: number): void {

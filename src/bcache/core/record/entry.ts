@@ -17,7 +17,10 @@ export interface ValueCodec {
   clone(value: unknown): unknown;
 }
 
-/** Thrown if the application's codec cannot decode a value, perhaps written by a node running different code. */
+/** The first byte of a value that has a tag which a node may not know. Such a node treats the value as a miss. */
+export const extendedFormat = 2;
+
+/** Thrown if the application's codec or classes cannot decode a value, perhaps written by a node running different code. */
 export class UnreadableValue extends Error {}
 
 /** A value as the cache holds it. */
