@@ -34,6 +34,7 @@ const libraries = {
   bcache: source('bcache/index.ts'),
   'bcache-keyv': source('bcache/adapters/keyv.ts'),
   'bcache-fastify': source('bcache/adapters/fastify.ts'),
+  'bcache-unstorage': source('bcache/adapters/unstorage.ts'),
   'bcache-next': source('bcache/adapters/next.ts'),
   'bcache-redis': source('bcache/adapters/redis.ts'),
   'bcache-rate-limit': source('bcache/adapters/rate-limit.ts'),

@@ -10,6 +10,7 @@ const suites = {
   embedded: 'examples/embedded from the tarball, scaled from one instance to three and back',
   keyv: 'bcache and ClientStore under Keyv 5 and 6',
   laptop: 'the tarball with package managers, development tools, Deno, Bun and Windows (needs Linux, wine and wine64)',
+  libraries: 'bcache with Drizzle, Prisma, Better Auth, GraphQL Yoga, Hono and Nitro (needs root and postgresql)',
   next: 'bcache through deployments of Next.js',
   platform: 'failed requests and delays of an application while a hosting platform deploys it',
   programs: 'Redis programs, such as Bull, on a cluster',

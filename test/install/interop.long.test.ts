@@ -28,6 +28,10 @@ test('programs for Redis run on a cluster', { skip: onlyInFullRun }, () => passe
 test('an application with an embedded Redis grows, restarts and shrinks without a loss', () =>
   passes('interop-embedded.mjs'));
 
+test('the examples for libraries serve no old row on three processes', { skip: onlyInFullRun }, () =>
+  passes('interop-libraries.mjs'),
+);
+
 test('the recipes run with the installed package', { skip: onlyInFullRun }, () => passes('interop-recipes.mjs'));
 
 test(

@@ -20,7 +20,7 @@ async function pagesIn(folder: string): Promise<string[]> {
   return (await readdir(join(root, folder))).filter((file) => file.endsWith('.md')).map((file) => `${folder}/${file}`);
 }
 
-/** The recipes, the examples for test runners and the embedded Redis are in examples/. They, Upstash's clients, the backup and the samples with BullMQ or bson have tests of their own. */
+/** The recipes, the examples for test runners and the embedded Redis are in examples/. They, Upstash's clients, the backup and the samples with BullMQ, bson or Drizzle have tests of their own. */
 async function samplesOf(...languages: readonly string[]): Promise<readonly Sample[]> {
   const docs = (await Promise.all(['docs', 'docs/bcache'].map(pagesIn)))
     .flat()
@@ -39,7 +39,8 @@ async function samplesOf(...languages: readonly string[]): Promise<readonly Samp
     for (const [, language = '', code = ''] of (await readFile(join(root, page), 'utf8')).matchAll(
       /^```(\w+)\n([\s\S]*?)^```/gm,
     ))
-      if (languages.includes(language) && !/from '(bullmq|bson)'/.test(code)) found.push({ page, language, code });
+      if (languages.includes(language) && !/from '(bullmq|bson|drizzle-orm)'/.test(code))
+        found.push({ page, language, code });
   return found;
 }
 

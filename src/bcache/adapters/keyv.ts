@@ -1,7 +1,8 @@
 import { EventEmitter } from 'node:events';
-import { ArgumentError, show } from '#base';
+import { ArgumentError } from '#base';
 import type { Namespace } from '../api/namespace.ts';
 import { exactMs } from '../arguments/duration.ts';
+import { checkCache } from './check-cache.ts';
 
 /** The type of a value that a store returns to Keyv. */
 type Stored<T> = T | undefined;
@@ -31,10 +32,7 @@ export class KeyvBcache extends EventEmitter {
   constructor(cache: Namespace<unknown>, extra?: unknown) {
     super();
     if (extra !== undefined) throw new ArgumentError('KeyvBcache takes no options; pass namespace and ttl to new Keyv');
-    if (typeof (cache as Partial<Namespace<unknown>> | undefined)?.getOrSet !== 'function') {
-      const actual = cache instanceof Promise ? 'a promise; await createCache first' : show(cache);
-      throw new ArgumentError(`KeyvBcache requires a cache or one of its namespaces, got ${actual}`);
-    }
+    checkCache('KeyvBcache', cache);
     this.#cache = cache;
   }
 

@@ -1,0 +1,41 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { closeAll, local, pair } from '../test/local.ts';
+import { bcacheDriver } from './unstorage.ts';
+
+test('a change has reached the peers when it resolves, and its TTL is in seconds', async () => {
+  const caches = await pair();
+  const [one, two] = caches.map((cache) => bcacheDriver(cache.namespace('kv')));
+  for (const key of ['a:1', 'a:2', 'b']) await one!.setItem(key, key, { ttl: 60 });
+  assert.deepEqual([await two!.getItem('b'), await two!.getItem('c'), two!.getKeys('a:')], ['b', null, ['a:1', 'a:2']]);
+  assert.equal(Math.round(caches[1].namespace('kv').ttl('b')! / 1_000), 60);
+  await one!.clear('a:');
+  assert.deepEqual(two!.getKeys(), ['b']);
+  await one!.removeItem('b');
+  assert.equal(await two!.hasItem('b'), false);
+  await closeAll(caches);
+});
+
+for (const fills of [true, false])
+  test(`a write after a read and a removal is ${fills ? 'dropped with' : 'stored without'} fills`, async () => {
+    const { cache } = await local();
+    const driver = bcacheDriver(cache, { fills });
+    await driver.getItem('outer');
+    await driver.getItem('inner');
+    await driver.removeItem('outer');
+    for (const key of ['inner', 'outer', 'unread']) await driver.setItem(key, 'row');
+    assert.deepEqual(driver.getKeys().sort(), fills ? ['inner', 'unread'] : ['inner', 'outer', 'unread']);
+  });
+
+test('a write that fails is an event with fills, and an error without', async () => {
+  const { cache, clock } = await local();
+  clock.pass(3_000);
+  const errors: Error[] = [];
+  cache.on('error', (error) => errors.push(error));
+  const key = 'k'.repeat(100_000);
+  const driver = bcacheDriver(cache, { fills: true });
+  assert.equal(await driver.getItem(key), null);
+  await driver.setItem(key, 'row');
+  assert.match(errors[0]!.message, /key must be at most/);
+  await assert.rejects(bcacheDriver(cache).setItem(key, 'row'), /key must be at most/);
+});

@@ -1,0 +1,88 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { ArgumentError, checkKnownOptions, type Known, show } from '#base';
+import type { Namespace } from '../api/namespace.ts';
+import { flushChanges, resolveFlush } from '../node/flush.ts';
+import type { Mark } from '../replica/mark.ts';
+import { checkCache } from './check-cache.ts';
+
+export interface BcacheDriverOptions {
+  /**
+   * Whether the mount holds only results that can be computed again, like Nitro's `cache` mount. A write that follows a
+   * read is then dropped if the key has changed in between, and a write that fails only emits an `error` event.
+   */
+  readonly fills?: boolean | undefined;
+}
+
+interface ItemOptions {
+  /** In seconds. */
+  readonly ttl?: number | undefined;
+}
+
+/** The part of unstorage's `Driver` that bcache implements. */
+export interface BcacheDriver {
+  readonly name: string;
+  readonly flags: { readonly ttl: boolean };
+  hasItem(key: string): Promise<boolean>;
+  getItem(key: string): Promise<string | null>;
+  setItem(key: string, value: string, options?: ItemOptions): Promise<void>;
+  removeItem(key: string): Promise<void>;
+  getKeys(base?: string): string[];
+  clear(base?: string): Promise<void>;
+}
+
+interface Read {
+  readonly key: string;
+  readonly since: Mark;
+}
+
+const optionNames: Known<BcacheDriverOptions> = { fills: true };
+/** How many reads of one asynchronous context keep their mark. Cached functions can call each other. */
+const maxReads = 64;
+
+/**
+ * Returns a driver for unstorage, and therefore for Nitro and Nuxt. Give each mount its own namespace.
+ *
+ * ```ts
+ * storage.mount('cache', bcacheDriver(cache.namespace('nitro'), { fills: true }));
+ * ```
+ */
+export function bcacheDriver(cache: Namespace<unknown>, options: BcacheDriverOptions = {}): BcacheDriver {
+  checkCache('bcacheDriver', cache);
+  checkKnownOptions(options, optionNames, 'bcacheDriver');
+  const { fills = false } = options;
+  if (typeof fills !== 'boolean') throw new ArgumentError(`fills must be a boolean, got ${show(fills)}`);
+  const reads = new AsyncLocalStorage<readonly Read[]>({ defaultValue: [] });
+  const driver = cache['driver'];
+  // The next request may reach another process, so deliberate changes wait for the peers.
+  const flush = async (): Promise<void> => void (await flushChanges(driver, resolveFlush({ peers: true })));
+  return {
+    name: 'bcache',
+    flags: { ttl: true },
+    hasItem: (key) => cache.async.has(key),
+    // `enterWith` must run before any `await`, to reach the caller. A hit needs a mark too, because Nitro refreshes it.
+    async getItem(key) {
+      if (fills) reads.enterWith([...reads.getStore()!.slice(1 - maxReads), { key, since: cache.mark() }]);
+      return ((await cache.async.get(key)) as string | undefined) ?? null;
+    },
+    async setItem(key, value, { ttl } = {}) {
+      const since = reads.getStore()!.findLast((read) => read.key === key)?.since;
+      try {
+        cache.set(key, value, { ttl: ttl ? `${ttl}s` : undefined, since });
+      } catch (error) {
+        if (!fills) throw error;
+        driver.reporter.report(error, { namespace: cache.name, key });
+      }
+      if (!fills) await flush();
+    },
+    removeItem(key) {
+      cache.delete(key);
+      return flush();
+    },
+    getKeys: (base = '') => [...cache.keys()].filter((key) => key.startsWith(base)),
+    clear(base) {
+      if (base) cache.deletePrefix(base);
+      else cache.clear();
+      return flush();
+    },
+  };
+}
