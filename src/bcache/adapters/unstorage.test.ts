@@ -27,7 +27,7 @@ for (const fills of [true, false])
     assert.deepEqual(driver.getKeys().sort(), fills ? ['inner', 'unread'] : ['inner', 'outer', 'unread']);
   });
 
-test('a write that fails is an event with fills, and an error without', async () => {
+test('a call that fails is an event with fills, and an error without', async () => {
   const { cache, clock } = await local();
   clock.pass(3_000);
   const errors: Error[] = [];
@@ -36,6 +36,9 @@ test('a write that fails is an event with fills, and an error without', async ()
   const driver = bcacheDriver(cache, { fills: true });
   assert.equal(await driver.getItem(key), null);
   await driver.setItem(key, 'row');
-  assert.match(errors[0]!.message, /key must be at most/);
+  assert.deepEqual(
+    errors.map(({ message }) => /key must be at most/.test(message)),
+    [true, true],
+  );
   await assert.rejects(bcacheDriver(cache).setItem(key, 'row'), /key must be at most/);
 });

@@ -8,7 +8,7 @@ import { checkCache } from './check-cache.ts';
 export interface BcacheDriverOptions {
   /**
    * Whether the mount holds only results that can be computed again, like Nitro's `cache` mount. A write that follows a
-   * read is then dropped if the key has changed in between, and a write that fails only emits an `error` event.
+   * read is then dropped if the key has changed in between, and a read or write that fails only emits an `error` event.
    */
   readonly fills?: boolean | undefined;
 }
@@ -55,6 +55,10 @@ export function bcacheDriver(cache: Namespace<unknown>, options: BcacheDriverOpt
   const driver = cache['driver'];
   // The next request may reach another process, so deliberate changes wait for the peers.
   const flush = async (): Promise<void> => void (await flushChanges(driver, resolveFlush({ peers: true })));
+  const handleFailure = (error: unknown, key: string): void => {
+    if (!fills) throw error;
+    driver.reporter.report(error, { namespace: cache.name, key });
+  };
   return {
     name: 'bcache',
     flags: { ttl: true },
@@ -62,15 +66,15 @@ export function bcacheDriver(cache: Namespace<unknown>, options: BcacheDriverOpt
     // `enterWith` must run before any `await`, to reach the caller. A hit needs a mark too, because Nitro refreshes it.
     async getItem(key) {
       if (fills) reads.enterWith([...reads.getStore()!.slice(1 - maxReads), { key, since: cache.mark() }]);
-      return ((await cache.async.get(key)) as string | undefined) ?? null;
+      const value = await cache.async.get(key).catch((error) => handleFailure(error, key));
+      return (value as string | undefined) ?? null;
     },
     async setItem(key, value, { ttl } = {}) {
       const since = reads.getStore()!.findLast((read) => read.key === key)?.since;
       try {
         cache.set(key, value, { ttl: ttl ? `${ttl}s` : undefined, since });
       } catch (error) {
-        if (!fills) throw error;
-        driver.reporter.report(error, { namespace: cache.name, key });
+        handleFailure(error, key);
       }
       if (!fills) await flush();
     },
