@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { type Clock, callAt, inTime, pause } from './clock.ts';
 
 /** A clock whose timers fire when the test calls them. */
@@ -35,6 +36,16 @@ test('a promise that takes too long is given up, and others leave no timer', asy
   const endless = inTime(clock, 5, new Promise(() => {}), late);
   for (const run of timers) run();
   await assert.rejects(endless, { message: 'late' });
+});
+
+test('a timer that was already queued when the promise settled causes no unhandled rejection', async () => {
+  const { timers, clock } = manualTimers();
+  const result = inTime(clock, 5, Promise.resolve(1), () => new Error('late'));
+  const [queued] = timers;
+  await result;
+  queued!();
+  await setImmediate();
+  assert.equal(await result, 1);
 });
 
 test('a call at a certain time is not late if the process stops before its timer begins', () => {

@@ -48,15 +48,21 @@ export function pause(
   });
 }
 
-/** Settles like `promise`, or like `onTimeout` if that takes longer than `ms`. */
+/** Settles like `promise`, or with what `onTimeout` returns or throws if that takes longer than `ms`. */
 export function raceTimer<Value>(
   clock: Pick<Clock, 'after'>,
   ms: number,
   promise: Promise<Value>,
-  onTimeout: () => Value | Promise<never>,
+  onTimeout: () => Value,
 ): Promise<Value> {
   return new Promise((resolve, reject) => {
-    const cancel = clock.after(ms, () => resolve(onTimeout()));
+    const cancel = clock.after(ms, () => {
+      try {
+        resolve(onTimeout());
+      } catch (error) {
+        reject(error);
+      }
+    });
     promise.then(
       (value) => {
         cancel();
@@ -77,7 +83,9 @@ export function inTime<Value>(
   promise: Promise<Value>,
   timeoutError: () => Error,
 ): Promise<Value> {
-  return raceTimer(clock, ms, promise, () => Promise.reject(timeoutError()));
+  return raceTimer(clock, ms, promise, () => {
+    throw timeoutError();
+  });
 }
 
 /**

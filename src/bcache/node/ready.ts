@@ -45,7 +45,9 @@ export async function waitUntilReady(source: ReadySource, options: ReadyOptions)
     );
   signal?.throwIfAborted();
   let hasStoppedWaiting = false;
-  const onTimeout = (): Promise<never> => Promise.reject(timeoutError(source, minMembers, timeoutMs));
+  const onTimeout = (): never => {
+    throw timeoutError(source, minMembers, timeoutMs);
+  };
   const waitForMembers = async (): Promise<void> => {
     await source.ready;
     for (;;) {

@@ -16,12 +16,7 @@ export function startKeepAliveTimer(clock: Clock, delayMs: number, run: () => vo
  * Settles like `promise`, or like `onTimeout` after `delayMs`. Keeps the process alive until then. Infinity for no
  * limit.
  */
-export function raceTimeout<T>(
-  clock: Clock,
-  delayMs: number,
-  promise: Promise<T>,
-  onTimeout: () => T | Promise<never>,
-): Promise<T> {
+export function raceTimeout<T>(clock: Clock, delayMs: number, promise: Promise<T>, onTimeout: () => T): Promise<T> {
   if (delayMs === Number.POSITIVE_INFINITY) return promise;
   return raceTimer({ after: (ms, run) => startKeepAliveTimer(clock, ms, run) }, delayMs, promise, onTimeout);
 }

@@ -196,7 +196,7 @@ function serverDetailsOf(
   { metadata }: CallFailure,
 ): { readonly isLeaderless: boolean; readonly stated?: Failure['stated'] } {
   const reason = metadata?.get(reasonMetadata)[0] as FailureReason | undefined;
-  if (isUnknownOutcome(code)) return { isLeaderless: false, stated: 'unknown' };
+  if (isUnknownOutcome(code)) return { isLeaderless: false, stated: reason ? 'unknown' : undefined };
   if (code !== 'timeout') return { isLeaderless: code === 'no-leader' };
   // This attempt has timed out, possibly because there is no leader.
   const isLeaderless = reason === 'no-leader';
