@@ -9,6 +9,8 @@ test('a change has reached the peers when it resolves, and its TTL is in seconds
   for (const key of ['a:1', 'a:2', 'b']) await one!.setItem(key, key, { ttl: 60 });
   assert.deepEqual([await two!.getItem('b'), await two!.getItem('c'), two!.getKeys('a:')], ['b', null, ['a:1', 'a:2']]);
   assert.equal(Math.round(caches[1].namespace('kv').ttl('b')! / 1_000), 60);
+  await one!.setItem('b', 'b', { ttl: Infinity });
+  assert.equal(caches[1].namespace('kv').ttl('b'), Infinity);
   await one!.clear('a:');
   assert.deepEqual(two!.getKeys(), ['b']);
   await one!.removeItem('b');
@@ -41,4 +43,6 @@ test('a call that fails is an event with fills, and an error without', async () 
     [true, true],
   );
   await assert.rejects(bcacheDriver(cache).setItem(key, 'row'), /key must be at most/);
+  await cache.close();
+  assert.equal(await driver.getItem('during the shutdown'), null);
 });

@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { ArgumentError, checkKnownOptions, type Known, show } from '#base';
 import type { Namespace } from '../api/namespace.ts';
+import { exactMs } from '../arguments/duration.ts';
 import { flushChanges, resolveFlush } from '../node/flush.ts';
 import type { Mark } from '../replica/mark.ts';
 import { checkCache } from './check-cache.ts';
@@ -65,14 +66,18 @@ export function bcacheDriver(cache: Namespace<unknown>, options: BcacheDriverOpt
     hasItem: (key) => cache.async.has(key),
     // `enterWith` must run before any `await`, to reach the caller. A hit needs a mark too, because Nitro refreshes it.
     async getItem(key) {
-      if (fills) reads.enterWith([...reads.getStore()!.slice(1 - maxReads), { key, since: cache.mark() }]);
-      const value = await cache.async.get(key).catch((error) => handleFailure(error, key));
-      return (value as string | undefined) ?? null;
+      try {
+        if (fills) reads.enterWith([...reads.getStore()!.slice(1 - maxReads), { key, since: cache.mark() }]);
+        return ((await cache.async.get(key)) as string | undefined) ?? null;
+      } catch (error) {
+        handleFailure(error, key);
+        return null;
+      }
     },
     async setItem(key, value, { ttl } = {}) {
       const since = reads.getStore()!.findLast((read) => read.key === key)?.since;
       try {
-        cache.set(key, value, { ttl: ttl ? `${ttl}s` : undefined, since });
+        cache.set(key, value, { ttl: ttl ? exactMs(ttl * 1_000) : undefined, since });
       } catch (error) {
         handleFailure(error, key);
       }

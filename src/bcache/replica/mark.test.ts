@@ -57,4 +57,8 @@ test('since rejects a time, and the mark of another cache', async () => {
     cache.getOrSet('k', () => 1, { since: cache.mark() } as never),
     /since/,
   );
+  await assert.rejects(
+    cache.update('k', () => 1, { since: cache.mark() } as never),
+    /update has no option "since"/,
+  );
 });

@@ -160,12 +160,27 @@ test('a value that would change is rejected', async () => {
   for (const [value, message] of [
     [{ id: (JSON as unknown as { rawJSON(text: string): object }).rawJSON('1') }, /at .id is a result of JSON.rawJSON/],
     [{ price: { [Symbol('gt')]: 5 } }, /at .price is an object that has only symbols/],
-    [Object.assign(new Error('x'), { retry() {} }), /at .retry is a function/],
+    [new Error('x', { cause: { retry() {} } }), /at .cause.retry is a function/],
     [new (class Gift extends Basket {})([]), /instance of Gift/],
     [circular, /more than 500 levels/],
     [new Money(1n), /decode function of the class "Money" has failed/],
   ] as const)
     assert.throws(() => cache.set('k', value), message);
+});
+
+test("an error's field that cannot be cached is undefined, and the rest of the value is intact", async () => {
+  const { cache } = await local({ classes });
+  // Above 16 objects, the encoder finds references in a map.
+  for (const earlier of [0, 12, 20])
+    for (const wrap of [(items: unknown[]) => items, (items: unknown[]) => new Basket(items)]) {
+      const [before, inside] = [Array.from({ length: earlier }, () => ({})), { id: 1 }];
+      const request = [inside, wrap([{}, {}, {}, () => {}])];
+      const error = Object.assign(new Error('x'), { request, code: 'E', before });
+      const stored = cache.set('k', [before, error, inside, inside]).get('k') as unknown[];
+      assert.deepEqual({ ...stored[1]! }, { request: undefined, code: 'E', before });
+      assert.deepEqual(stored.slice(2), [inside, inside]);
+      assert.equal(stored[2], stored[3]);
+    }
 });
 
 test('an invalid class is rejected by its name', async () => {

@@ -125,7 +125,7 @@ class Encoder extends ValueWriter {
       return;
     }
     if (prototype === null) {
-      if (isRawJson(value)) throw notCloneableError(this.#path(depth), 'a result of JSON.rawJSON');
+      if (isRawJson(value)) throw notCloneableError(this.#path(depth), 'a result of JSON.rawJSON', 'store its text');
       this.isExtended = true;
       this.#writePlainObject(value, depth, Tag.bareObject);
       return;
@@ -218,7 +218,7 @@ class Encoder extends ValueWriter {
     const keys = Object.keys(value);
     // Elsewhere, symbols are mostly a library's annotations, and looking for them would slow down every write.
     if (keys.length === 0 && hasSymbolData(value))
-      throw notCloneableError(this.#path(depth), 'an object that has only symbols as keys');
+      throw notCloneableError(this.#path(depth), 'an object that has only symbols as keys', 'use strings as keys');
     this.tag(tag);
     this.varint(keys.length);
     for (const key of keys) {
@@ -268,7 +268,23 @@ class Encoder extends ValueWriter {
     for (const name of fields) {
       this.text(name);
       this.tag(isEnumerable(value, name) ? Tag.true : Tag.false);
-      this.#writeChild(Reflect.get(value, name), name, depth);
+      this.#writeErrorField(Reflect.get(value, name), name, depth);
+    }
+  }
+
+  /** Writes `undefined` for a field that cannot be cached, because libraries attach requests and sockets to errors. */
+  #writeErrorField(value: unknown, name: string, depth: number): void {
+    const discardBytes = this.checkpoint();
+    const [objects, indexByObject, objectCount] = [this.#objects, this.#indexByObject, this.#objects.length];
+    try {
+      this.#writeChild(value, name, depth);
+    } catch (error) {
+      if (!(error instanceof CacheError)) throw error;
+      discardBytes();
+      for (const object of objects.splice(objectCount)) indexByObject?.delete(object);
+      this.#objects = objects;
+      this.#indexByObject = indexByObject;
+      this.tag(Tag.undefined);
     }
   }
 

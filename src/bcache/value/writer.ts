@@ -20,6 +20,14 @@ export class ValueWriter {
     if (this.#buffer.length > maxRetainedBytes) this.#buffer = Buffer.allocUnsafe(initialBytes);
   }
 
+  /** Returns a function that discards everything written after this call. */
+  checkpoint(): () => void {
+    const offset = this.#offset;
+    return () => {
+      this.#offset = offset;
+    };
+  }
+
   /** Returns a copy of the bytes written so far. */
   copy(): Uint8Array {
     const copy = Buffer.allocUnsafe(this.#offset);
