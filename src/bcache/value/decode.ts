@@ -2,7 +2,7 @@ import { BytesError, show } from '#base';
 import { extendedFormat, UnreadableValue } from '../core/record/entry.ts';
 import { buildInstance, builtInClasses, type Classes } from './classes.ts';
 import { readLatin1 } from './short-text.ts';
-import { formatVersion, maxDepth, Tag, viewKinds } from './tag.ts';
+import { formatVersion, isPadded, maxDepth, Tag, viewKinds } from './tag.ts';
 
 /** A decoded value, and whether a part of it could not be frozen. */
 export interface Decoded {
@@ -138,7 +138,6 @@ class Decoder {
   #readExtended(tag: number, depth: number): object {
     if (this.#buffer[0] === extendedFormat) {
       if (tag === Tag.instance) return this.#readInstance(depth);
-      if (tag === Tag.bareObject) return this.#readPlainObject(depth, true);
       if (tag === Tag.errorWithFields) return this.#readError(depth, true);
     }
     throw this.#unknown(`tag ${tag}`);
@@ -165,8 +164,9 @@ class Decoder {
     return valueClass.immutable ? instance : this.#markMutable(instance);
   }
 
-  #readPlainObject(depth: number, isBare = false): object {
+  #readPlainObject(depth: number): object {
     const count = this.#readCount(2);
+    const isBare = isPadded(this.#buffer, this.#offset);
     const mutablePartsBefore = this.#mutableParts;
     // `Object.create(null)` would be a hash table of several times the size.
     const object = this.#register<Plain>(isBare ? Object.setPrototypeOf({}, null) : newObject(count));

@@ -126,8 +126,7 @@ class Encoder extends ValueWriter {
     }
     if (prototype === null) {
       if (isRawJson(value)) throw notCloneableError(this.#path(depth), 'a result of JSON.rawJSON', 'store its text');
-      this.isExtended = true;
-      this.#writePlainObject(value, depth, Tag.bareObject);
+      this.#writePlainObject(value, depth, /* isBare */ true);
       return;
     }
     if (ArrayBuffer.isView(value)) {
@@ -214,13 +213,14 @@ class Encoder extends ValueWriter {
     this.#indexByObject = indexByObject;
   }
 
-  #writePlainObject(value: object, depth: number, tag: number = Tag.object): void {
+  #writePlainObject(value: object, depth: number, isBare = false): void {
     const keys = Object.keys(value);
     // Elsewhere, symbols are mostly a library's annotations, and looking for them would slow down every write.
     if (keys.length === 0 && hasSymbolData(value))
       throw notCloneableError(this.#path(depth), 'an object that has only symbols as keys', 'use strings as keys');
-    this.tag(tag);
+    this.tag(Tag.object);
     this.varint(keys.length);
+    if (isBare) this.padVarint();
     for (const key of keys) {
       this.text(key);
       this.#writeChild((value as Record<string, unknown>)[key], key, depth);

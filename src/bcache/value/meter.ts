@@ -1,5 +1,5 @@
 import { maxFastProperties } from './decode.ts';
-import { Tag } from './tag.ts';
+import { isPadded, Tag } from './tag.ts';
 
 /** Object sizes on a 64-bit V8 heap, in bytes. `heap.long.test.ts` compares the result with the measured heap. */
 const heap = {
@@ -86,9 +86,6 @@ export class ValueMeter {
         return boxedBytes(this.#skip());
       case Tag.object:
         return this.#measureObject();
-      case Tag.bareObject:
-        // Its properties beyond the first four are in a separate array.
-        return heap.pointer * 3 + this.#measureObject();
       case Tag.array: {
         const length = this.#varint();
         return heap.array + length * heap.pointer + this.#measureValues(length);
@@ -147,7 +144,8 @@ export class ValueMeter {
   #measureObject(): number {
     const bytes = this.#bytes;
     const count = this.#varint();
-    let sum = heap.object;
+    // An object without a prototype keeps its properties beyond the first four in a separate array.
+    let sum: number = heap.object + (isPadded(bytes, this.#offset) ? heap.pointer * 3 : 0);
     let indexCount = 0;
     let shapeHash = count;
     for (let i = 0; i < count; i++) {

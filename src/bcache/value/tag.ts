@@ -24,7 +24,7 @@ export const Tag = {
   /** varint length, elements; a hole is the tag `hole` */
   array: 12,
   hole: 13,
-  /** varint count, (text, value)* */
+  /** varint count, (text, value)*; a padded count marks an object without a prototype */
   object: 14,
   map: 15,
   set: 16,
@@ -45,11 +45,14 @@ export const Tag = {
   // The following tags require `extendedFormat`.
   /** the name of a class (`classes.ts`), its data; references within the data count from its start */
   instance: 24,
-  /** like `object`, without a prototype */
-  bareObject: 25,
   /** like `error`, then varint count, (text, is enumerable, value)* */
-  errorWithFields: 26,
+  errorWithFields: 25,
 } as const;
+
+/** Whether the varint that ends before `end` is padded (`ValueWriter.padVarint`). A tag must precede the varint. */
+export function isPadded(bytes: Uint8Array, end: number): boolean {
+  return bytes[end - 1] === 0 && bytes[end - 2]! >= 0x80;
+}
 
 /** Typed arrays by number. Append only. */
 export const viewKinds: readonly ViewConstructor[] = [

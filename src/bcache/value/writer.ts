@@ -84,16 +84,16 @@ export class ValueWriter {
     this.#offset += this.#buffer.write(text, this.#offset, isWellFormed ? 'utf8' : 'utf16le');
   }
 
-  /**
-   * Writes length-prefixed bytes. A Buffer is marked by padding the length varint with a zero byte, which does not
-   * change its value. Older versions ignore the mark and read the same bytes as a plain Uint8Array.
-   */
+  /** Marks the last varint by padding it with a zero byte. That does not change its value, so older versions ignore it. */
+  padVarint(): void {
+    this.#buffer[this.#offset - 1]! |= 0x80;
+    this.tag(0);
+  }
+
+  /** Writes length-prefixed bytes. A padded length marks a Buffer. */
   bytes(bytes: Uint8Array, isBuffer = false): void {
     this.varint(bytes.length);
-    if (isBuffer) {
-      this.#buffer[this.#offset - 1]! |= 0x80;
-      this.tag(0);
-    }
+    if (isBuffer) this.padVarint();
     this.#reserve(bytes.length);
     this.#buffer.set(bytes, this.#offset);
     this.#offset += bytes.length;

@@ -98,21 +98,29 @@ export function readChange(reader: ByteReader, run: Run, origin: string, isHeadO
   run.dot = dot;
   run.space = space;
   const change = { kind, space, key, stamp, dot, origin, expiresAtMs, graceMs, tags, value };
-  return value[0] === extendedFormat ? reveal(change) : change;
+  return isDisguised(value) ? reveal(change) : change;
 }
 
+/** The start of a boxed ArrayBuffer in format 1 (`value/tag.ts`). Every version can decode it, but none encodes it. */
+const disguisePrefix = Uint8Array.of(1, 22, 19);
+
 /**
- * Makes a record look long expired, and moves its real expiry into the value. Version 0.13.0 does not decode an expired
- * value, but still removes the key's older value, and relays the record unchanged.
+ * Makes a record look long expired, and moves its real expiry into the value. Version 0.13.0 then removes the key's older
+ * value, and relays the record. It decodes even an expired value if it coordinates an update or holds a counter.
  */
 function disguise(change: Change): Change {
-  const writer = new ByteWriter(change.value.length + 32).u8(extendedFormat);
-  writer.varint(Math.ceil(change.expiresAtMs)).varint(Math.ceil(change.graceMs)).bytes(change.value);
-  return { ...change, expiresAtMs: 1, graceMs: 0, value: writer.finish() };
+  const content = new ByteWriter(change.value.length + 32);
+  content.varint(Math.ceil(change.expiresAtMs)).varint(Math.ceil(change.graceMs)).bytes(change.value);
+  const value = new ByteWriter(change.value.length + 48).raw(disguisePrefix).bytes(content.finish()).finish();
+  return { ...change, expiresAtMs: 1, graceMs: 0, value };
+}
+
+function isDisguised(value: Uint8Array): boolean {
+  return value[1] === disguisePrefix[1] && value[2] === disguisePrefix[2] && value[0] === disguisePrefix[0];
 }
 
 function reveal(change: Change): Change {
-  const reader = new ByteReader(change.value, 1);
+  const reader = new ByteReader(new ByteReader(change.value, disguisePrefix.length).bytes());
   return { ...change, expiresAtMs: reader.varint(), graceMs: reader.varint(), value: reader.bytes() };
 }
 
