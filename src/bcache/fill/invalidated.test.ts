@@ -166,3 +166,15 @@ test('a writer finds its new row, although another node has just found none', as
   }
   await Promise.all([a!.close(), b!.close()]);
 });
+
+test('a filler that deletes its own key before its first await runs once', async () => {
+  const { cache } = await local<number>();
+  for (const remove of [() => cache.delete('k'), () => cache.invalidateTags('tag'), () => cache.clear()]) {
+    let calls = 0;
+    const filler = (): number => {
+      if (++calls < 5) remove();
+      return calls;
+    };
+    assert.deepEqual([await cache.getOrSet('k', filler, { tags: ['tag'] }), cache.has('k')], [1, false]);
+  }
+});

@@ -306,6 +306,8 @@ export class Sources {
       this.fills++;
       flight.outcome = 'filled';
       const fillerPromise = this.#options.activities.run(flight, () => Promise.resolve(filler(key, call.context)));
+      // The filler may just have deleted its own key. If that counted as a later deletion, its caller would retry forever.
+      flight.invalidationsAtStart = this.invalidations;
       const value = await flight.race<V | undefined>(fillerPromise);
       this.#host.advance();
       fillMs = replica.replicator.monotonicMs - startedAtMs;
