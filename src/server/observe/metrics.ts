@@ -114,7 +114,8 @@ let processRegistry: Registry | undefined;
 
 /**
  * Renders metrics in the Prometheus text format, version 0.0.4. If several servers share a process, each includes the
- * process metrics. Loads `prom-client` on the first call.
+ * process metrics. Loads `prom-client` on the first call. Its successor, `@prometheus-io/client`, is not used, because it
+ * always runs a timer ten times a second.
  */
 export async function metricsText(families: readonly Family[]): Promise<string> {
   const { default: library } = await import('prom-client');
