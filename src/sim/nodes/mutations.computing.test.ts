@@ -29,14 +29,18 @@ async function isFound(
   assert.fail(`${seeds} seeds did not find ${mutation}`);
 }
 
-test('a disk that reports writes it has not done is detected at the next start of the node', async () => {
+test('a disk that reports writes it has not done is detected at the next start of the node', {
+  skip: onlyInFullRun,
+}, async () => {
   await isFound('sync-does-nothing', 5, ['exception', 'linearizability', 'durable-before-answer'], {
     size: 3,
     isDurable: true,
   });
 });
 
-test('a node without a disk that returns with its old id is detected (pitfall 24)', async () => {
+test('a node without a disk that returns with its old id is detected (pitfall 24)', {
+  skip: onlyInFullRun,
+}, async () => {
   const checks: Check[] = ['state-machine-safety', 'exception', 'linearizability', 'liveness'];
   await isFound('reuse-identity', 10, checks, { size: 3, isDurable: false });
 });
