@@ -46,3 +46,12 @@ test('a call that fails is an event with fills, and an error without', async () 
   await cache.close();
   assert.equal(await driver.getItem('during the shutdown'), null);
 });
+
+test('a write counts from the latest read of its key', async () => {
+  const driver = bcacheDriver((await local()).cache, { fills: true });
+  for (const row of ['first', 'second']) {
+    await driver.getItem('k');
+    await driver.setItem('k', row);
+  }
+  assert.equal(await driver.getItem('k'), 'second');
+});

@@ -210,3 +210,17 @@ test('a Temporal.Duration without years or months is a duration', async () => {
   assert.throws(() => cache.set('k', 1, Temporal.Duration.from('P1M')), /ttl must have no years or months.*P1M/);
   await closeAll([cache, peer]);
 });
+
+test('a Temporal value keeps its grace period on a peer', async () => {
+  const caches = await pair<Temporal.Instant>();
+  await caches[0].set('k', new Temporal.Instant(1n), { ttl: '1h', grace: '2h' }).flush({ peers: true });
+  assert.equal(caches[1]['driver'].replica.store.recordOf(caches[1]['space'], 'k')?.graceMs, 7_200_000);
+  await closeAll(caches);
+});
+
+test("an instance's data has its own references, also late in a large value", async () => {
+  const { cache } = await local({ classes });
+  const rows = Array.from({ length: 20 }, (_, id) => ({ id }));
+  const value = [rows, new Basket([rows[19], rows[19]]), rows[19]];
+  assert.deepEqual(cache.set('k', value).get('k'), value);
+});
