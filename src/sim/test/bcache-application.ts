@@ -72,6 +72,7 @@ export class Application {
       (cache) => cache.getOrSetMany([missing()], (keys) => keys.map((key) => [key, fill(key)]), optionsOf(missing())),
       (cache) => cache.wrap(fill, { name: '', key: (key) => key, ...optionsOf(missing()) })(missing()),
       (cache) => cache.getWithFiller('untagged', fill, ttl),
+      (cache) => cache.set(updated, fill(updated), { ...optionsOf(updated), since: cache.mark() }),
       (cache) => cache.update(updated, () => fill(updated), optionsOf(updated)),
       (cache) => {
         if (this.#random.below(2) === 0 && this.expected.delete('count')) cache.delete('count');
