@@ -26,7 +26,7 @@ test('an argument error is a TypeError with a code', () => {
   assert.equal(error.code, 'bad-argument');
 });
 
-test('a shown URL lacks its login, also a long one', () => {
+test('a shown URL omits its login, also a long one', () => {
   assert.equal(show(`rediss://user:${'p/@'.repeat(50)}@host:6379`), '"rediss://(secret)@host:6379"');
   assert.equal(show('mail:ada@example.com'), '"mail:ada@example.com"');
 });

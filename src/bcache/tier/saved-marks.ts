@@ -59,7 +59,7 @@ export class SavedMarks {
   /** Waits until the store has the current marks. Returns false if a write fails. */
   async save(): Promise<boolean> {
     const revision = this.#revision;
-    // A write that is already running may lack the latest marks, in which case a second one follows.
+    // A write that is already running may miss the latest marks, in which case a second one follows.
     while (this.#savedRevision < revision) if (!(await this.#saveOnce())) return false;
     return true;
   }

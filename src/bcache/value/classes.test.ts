@@ -135,7 +135,7 @@ test('a node without the class has a miss instead of the older value, and report
   await a.set('k', 'older').flush({ peers: true });
   await a.set('k', new Money(1n)).set('other', 1).flush({ peers: true });
   assert.deepEqual([...b.keys()], ['other']);
-  assert.match((await reported).message, /lacks "Money"/);
+  assert.match((await reported).message, /does not have "Money"/);
   await closeAll([a, b]);
 });
 

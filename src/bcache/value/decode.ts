@@ -19,7 +19,7 @@ type Freeze = boolean | 'immutable';
  * Decodes the output of `encodeValue`, or throws a `BytesError` if it is invalid. The result shares no memory with
  * `bytes`. If `freeze` is true, objects and arrays are frozen. If it is `'immutable'`, they are frozen only if they
  * contain nothing mutable. Maps, sets, dates, regular expressions and binary data cannot be frozen, and `hasMutable`
- * reports whether the value contains any. Throws an `UnreadableValue` if the value needs a class that this node lacks.
+ * reports whether the value contains any. Throws an `UnreadableValue` if the value needs a class that is not registered.
  */
 export function decodeValue(bytes: Uint8Array, freeze: Freeze = false, classes: Classes = builtInClasses): Decoded {
   const buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -152,7 +152,7 @@ class Decoder {
   #readInstance(depth: number): object {
     const name = this.#text(this.#u8());
     const valueClass = this.#classes.byName.get(name);
-    if (valueClass === undefined) throw new UnreadableValue(`the classes option of this node lacks ${show(name)}`);
+    if (valueClass === undefined) throw new UnreadableValue(`its classes option does not have ${show(name)}`);
     // The data belongs to the instance, so it has its own references, and is not frozen.
     const inner = new Decoder(this.#buffer, false, this.#classes);
     inner.#offset = this.#offset;
