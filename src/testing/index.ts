@@ -32,6 +32,7 @@ export { passUntil } from './pass-until.ts';
 export { clientBin, dcacheBin, embeddedModule } from './programs.ts';
 export { spawnRedis, whyNoRedis } from './real-redis.ts';
 export { type S3Program, startRealS3 } from './real-s3.ts';
+export { checkRecordedReplies } from './recorded-replies.ts';
 export { conformanceDirectory, noConformanceData, onlyOnLinux } from './requirements.ts';
 export { steadyClock } from './steady-clock.ts';
 export { temporaryDirectory } from './temporary-directory.ts';
