@@ -76,7 +76,7 @@ export const failoverBugs = [
     story: 'PING succeeds on a node that is not ready',
     episode: 'disk faults',
     case: { size: '3', fault: 'hung', extent: 'one', role: 'follower' },
-    file: 'protocol/serving-state.ts',
+    file: 'protocol/serving/serving-state.ts',
     edits: [['stuck: { isDown: true', 'stuck: { isDown: false']],
   },
   {
@@ -131,7 +131,7 @@ export const failoverBugs = [
     story: 'a connection that must close first waits for another request timeout',
     episode: 'failed node',
     case: { size: '3', kind: 'server', fault: 'partition', role: 'follower' },
-    file: 'server/group/request-wait.ts',
+    file: 'protocol/serving/request-wait.ts',
     edits: [['!hasLeader && hasEnded', 'false']],
   },
   {
@@ -147,7 +147,7 @@ export const failoverBugs = [
     story: 'a stuck node disconnects clients that it has not failed',
     episode: 'failed node',
     case: { size: '3', kind: 'server', fault: 'hung disk' },
-    file: 'protocol/serving-monitor.ts',
+    file: 'protocol/serving/serving-monitor.ts',
     edits: [['atMs > this.#lastServedAtMs', 'true']],
   },
   {
@@ -155,15 +155,15 @@ export const failoverBugs = [
     story: 'a short stall of the disk fails the commands of an application that has no other node',
     episode: 'failed node',
     case: { size: '3', kind: 'embedded', fault: 'hung disk', role: 'follower' },
-    file: 'server/group/replica-reader.ts',
-    edits: [['!serving.isEmbedded && hasHungDisk', 'hasHungDisk']],
+    file: 'protocol/serving/request-wait.ts',
+    edits: [['!facts.checkTransient && this.#options.hasHungDisk', 'this.#options.hasHungDisk']],
   },
   {
     name: 'closes-connections-forever',
     story: 'a client with one address is disconnected for the whole outage',
     episode: 'failed node',
     case: { size: '3', kind: 'server', fault: 'partition' },
-    file: 'protocol/serving-monitor.ts',
+    file: 'protocol/serving/serving-monitor.ts',
     edits: [['maxReroutingMs = 30_000', 'maxReroutingMs = 1e9']],
   },
   {
@@ -374,8 +374,8 @@ export const failoverBugs = [
     file: 'redis/connection/outage-rules.ts',
     edits: [[' && !(reply instanceof UnknownOutcomeError)', '']],
     also: {
-      file: 'server/group/request-wait.ts',
-      edits: [['serving.checkTransient() ? true : undefined', 'undefined']],
+      file: 'protocol/serving/serving-monitor.ts',
+      edits: [['facts.checkTransient() ? true : undefined', 'undefined']],
     },
   },
   {
@@ -387,7 +387,7 @@ export const failoverBugs = [
     edits: [
       [
         'applyServingState(server);',
-        "if (server.serving.availability.kind === 'failing-over') for (const client of this.#clients.values()) client.end(); applyServingState(server);",
+        "if (server.serving.admit('connection', 'failover') === 'wait') for (const client of this.#clients.values()) client.end(); applyServingState(server);",
       ],
     ],
   },

@@ -35,8 +35,9 @@ const unitBugs = [
   {
     name: 'closes-at-a-refusal',
     story: 'an intended refusal closes the connection',
-    file: 'redis/connection/outage-rules.ts',
-    edits: [["return kind !== 'normal' ||", 'return true ||']],
+    file: 'protocol/serving/serving-monitor.ts',
+    test: 'redis/connection/outage-rules.test.ts',
+    edits: [["(availability.kind !== 'normal' || !isLoadingError)", 'true']],
   },
   {
     name: 'opens-a-lease-too-early',

@@ -21,9 +21,9 @@ const phrases: Record<string, Record<string, string[]>> = {
       'the command has # bytes',
       'the command takes # bytes',
     ],
+    'protocol/serving/request-wait': ['no leader', 'nothing was'],
     'redis/connection/admission': ['unknown command', ', with args', 'to run the'],
     'server/api/disabled-protocols': ['^this node '],
-    'server/group/request-wait': ['no leader', 'nothing was'],
     'server/health/assessment': ['^the disk of ', ' is full'],
   },
   'the manual tells users to monitor': {

@@ -4,7 +4,6 @@ import { define } from '../command/define.ts';
 import { checkRole } from '../shared/roles.ts';
 import { type Endpoint, endpointsOf, runIdOf } from '../shared/topology.ts';
 import { keywordOf } from '../syntax/arguments.ts';
-import { isolatedError } from '../syntax/errors.ts';
 import { type Caller, roleOf } from './replication.ts';
 
 const lastSlot = slotCount - 1;
@@ -19,8 +18,7 @@ function runCluster(args: Arguments, caller: Caller): RespReply {
   const [master, ...replicas] = endpointsOf(server, roleOf(caller));
   const subcommand = keywordOf(args[1]);
   // An isolated or stuck node may have an outdated topology. Fail, so that the client asks another node.
-  if (server.serving.rules.isDown && ['SLOTS', 'SHARDS', 'NODES'].includes(subcommand))
-    throw isolatedError(server.serving.stuckReason);
+  if (['SLOTS', 'SHARDS', 'NODES'].includes(subcommand)) server.serving.check('topology');
   switch (subcommand) {
     case 'SLOTS':
       return [[0, lastSlot, ...[master, ...replicas].map(({ host, port, id }) => [host, port, id, []])]];

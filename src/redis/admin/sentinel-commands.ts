@@ -16,8 +16,7 @@ const leaderTimeoutMs = 1_000 * timeoutScale;
  * ask another Sentinel.
  */
 function isDown(server: RespServer): boolean {
-  const isLoading = !server.checkReadiness();
-  return server.serving.rules.isDown || isLoading;
+  return server.serving.admit('ping', 'none') !== 'run';
 }
 
 /**

@@ -13,11 +13,11 @@ function refusal(line: string, access: Role | undefined, hasEngine = true): stri
   const args = line.split(' ').map((one) => Buffer.from(one));
   // An engine can have subcommands that are unknown here.
   const server = {
-    checkReadiness: () => true,
     engine: hasEngine ? { handles: () => true } : undefined,
     metrics: { logAction: () => {} },
+    publisher: {},
     monitors: new Monitors(),
-    serving: { rules: { isDown: false } },
+    serving: { check: () => {} },
   };
   const client = {
     access,

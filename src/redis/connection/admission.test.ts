@@ -16,16 +16,16 @@ const later = ['GET a', 'SET a 1', 'PING', 'PUBLISH c m', 'WATCH a', 'SUBSCRIBE 
 
 async function repliesIn(kind: string, phase: string, availability: Availability, health: string): Promise<string[]> {
   const node = new HandNode();
-  const facts = { hasLeader: true, stuck: undefined as string | undefined, isClosed: false };
+  const facts = { hasLeader: true, stuck: undefined as string | undefined };
   const serving = new ServingMonitor({
     clock: node.clock,
-    phase: () => (facts.isClosed ? 'closed' : phase === 'starting' ? 'starting' : 'open'),
+    phase: phase === 'starting' ? 'starting' : 'open',
+    isCaughtUp: () => phase !== 'behind',
     hasLeader: () => facts.hasLeader,
     whyStuck: () => facts.stuck,
     checkTransient: kind === 'embedded' ? () => true : undefined,
   });
-  const status = () =>
-    ({ isReady: serving.state === 'serving' && phase !== 'behind', id: 'n', servers: [], rpcAddr: 'a:1' }) as never;
+  const status = () => ({ id: 'n', servers: [], rpcAddr: 'a:1' }) as never;
   const api = node.openApi({ serving, status, holdsCommands: () => kind === 'embedded' });
   const send = (line: string): (() => string) => {
     const { socket, send: sendLine, received } = handSocket();
@@ -37,7 +37,7 @@ async function repliesIn(kind: string, phase: string, availability: Availability
   serving.start();
   const replies = earlier.map(send);
   await turn(8);
-  if (phase === 'closed') facts.isClosed = true;
+  if (phase === 'closed') serving.close();
   facts.hasLeader = health === 'healthy' || health === 'stuck';
   if (health === 'stuck') facts.stuck = 'its disk is full';
   serving.setAvailability(availability);

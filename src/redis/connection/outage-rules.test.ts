@@ -32,9 +32,10 @@ async function afterFailure(code: ErrorCode, ...batches: string[][]): Promise<st
 
 test('only an outage that passes is hidden from the application, and no intended refusal', () => {
   const codes = ['no-leader', 'not-ready', 'stopping', 'disk-full', 'busy', 'too-large'] as const;
-  const hidden = (kind: Availability['kind'], sources: object | undefined): string[] => {
+  const hidden = (kind: Availability['kind'], sources: object | undefined, isClosed = false): string[] => {
     const serving = new ServingMonitor({ clock: new HandClock(), ...sources });
     serving.setAvailability({ kind } as Availability);
+    if (isClosed) serving.close();
     return codes.filter((code) => isTransientError(toError(new DcacheError(code, 'why')), { serving } as never));
   };
   assert.ok(hidden('normal', { checkTransient: () => true }).includes('no-leader'));
@@ -44,7 +45,7 @@ test('only an outage that passes is hidden from the application, and no intended
     assert.deepEqual([hidden(kind, { checkTransient: () => false }), hidden(kind, undefined)], [[], []]);
   }
   assert.deepEqual(hidden('unavailable', { checkTransient: () => true }), []);
-  assert.ok(hidden('normal', { checkTransient: () => false, phase: () => 'closed' }).includes('stopping'));
+  assert.ok(hidden('normal', { checkTransient: () => false }, true).includes('stopping'));
 });
 
 test('a client is made to repeat a write only if it has certainly not run', async () => {

@@ -12,23 +12,9 @@ import type { Slot } from './reply-queue.ts';
  * unanswered commands, though without its WATCH (docs/design/failover.md#what-clients-see).
  */
 
-/** Whether commands that need the cluster must be held until an election or failover completes. */
-export function waitsForService({ server, isHttpRequest }: RespClient): boolean {
-  if (server.role === 'sentinel') return false;
-  const { kind } = server.serving.availability;
-  return kind === 'electing' || (kind === 'failing-over' && !isHttpRequest && server.holdsCommands?.() === true);
-}
-
 /** Whether an embedded node's error is caused by a temporary outage, so that a retry would succeed. */
 export function isTransientError(error: RespError, { serving }: RespServer): boolean {
-  const { kind } = serving.availability;
-  if (!(error instanceof OutageError) || kind === 'unavailable' || !serving.isEmbedded) return false;
-  // Another process may take over from a node that has stopped.
-  if (serving.state === 'stopped') return true;
-  if (!serving.checkTransient()) return false;
-  // `LOADING` from a healthy node is not transient. Such a node rejects writes deliberately, during a handover or when
-  // the backup lag exceeds its limit.
-  return kind !== 'normal' || !error.message.startsWith('LOADING');
+  return error instanceof OutageError && serving.isRejectionTransient(error.message.startsWith('LOADING'));
 }
 
 /**
@@ -43,15 +29,6 @@ export function mayBeRepeated(unanswered: readonly Slot[], hasRunningSteps: bool
   const hasNoEffect = ({ isDone, reply }: Slot): boolean =>
     isDone ? reply instanceof OutageError && !(reply instanceof UnknownOutcomeError) : !mayStillRun;
   return unanswered.every((slot) => !isWrite(slot) || hasNoEffect(slot));
-}
-
-/**
- * Whether this embedded node has handed its data to an instance that it cannot join. Its application may next be
- * stopped or resume serving, so commands fail instead of waiting. Libraries do not await pub/sub commands, so those
- * succeed, but their messages are not delivered.
- */
-export function isEmbeddedStandby({ serving }: RespServer): boolean {
-  return serving.isEmbedded && serving.availability.kind === 'unavailable';
 }
 
 /** Whether a command of the client has failed in the current outage, and a new connection would reach a better node. */
@@ -83,15 +60,17 @@ export function applyServingState(server: RespServer): void {
  * usually stopped next, and a BullMQ worker's `close()` hangs if it is called while the worker reconnects.
  */
 function dismissWaitingClients(server: RespServer): void {
-  const { availability } = server.serving;
   for (const client of server.clients.values()) {
     // The application connects over loopback. The pattern removes the port.
-    const staysConnected = isEmbeddedStandby(server) && isLoopback(client.address.replace(/:\d+$/, ''));
+    const staysConnected = server.serving.dropsMessages && isLoopback(client.address.replace(/:\d+$/, ''));
     const missesMessages = client.isSubscribed && !staysConnected;
     if (missesMessages) server.metrics.disconnectedSubscribers.gap++;
     if (missesMessages || client.tracking) client.dismiss();
-    else if (availability.kind === 'unavailable')
-      client.waiting?.unblock(new RespError(`LOADING ${availability.reason}`));
-    else if (client.waiting && !server.serving.checkTransient()) client.dismiss();
+    else if (client.waiting) {
+      const verdict = server.serving.admit('blocked', 'failover');
+      if (typeof verdict === 'string') continue;
+      if (verdict.code === 'LOADING') client.waiting.unblock(new RespError(`LOADING ${verdict.message}`));
+      else client.dismiss();
+    }
   }
 }

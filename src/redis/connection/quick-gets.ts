@@ -131,8 +131,7 @@ export function isPlain(client: RespClient): boolean {
   return (
     access !== undefined &&
     database === 0 &&
-    server.checkReadiness() &&
-    server.serving.availability.kind === 'normal' &&
+    server.serving.admit('command', 'failover') === 'run' &&
     !server.pause.pausesAllCommands &&
     !server.faults &&
     !server.monitors.isOn &&

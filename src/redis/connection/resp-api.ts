@@ -59,7 +59,6 @@ export interface RespApiOptions
     Partial<
       Pick<RespServer, 'authorize' | 'hold' | 'firstClientId' | 'role' | 'portOf' | 'disk' | 'maxClients' | 'faults'>
     > {
-  readonly whyLoading?: RespServer['whyLoading'] | undefined;
   /** The node's own cache, or the smaller `RespData` interface if an engine holds the data. */
   readonly data: RespCache | RespData;
   readonly relay: RespRelay;
@@ -88,10 +87,9 @@ export function createRespServer(options: RespApiOptions, clients: ReadonlyMap<n
   const order = new MessageOrder(cache, clock, {
     maxBytes: 2 * (stream?.backlogBytes ?? Number.POSITIVE_INFINITY),
     onDropped: onGap,
-    isStuck: () => serving.stuckReason !== undefined,
+    isStuck: () => serving.state === 'stuck',
   });
   const tracking = new Tracking(clients, order);
-  let wasReady = false;
   const server: RespServer = {
     ...options,
     hasCache: cache !== undefined,
@@ -105,11 +103,6 @@ export function createRespServer(options: RespApiOptions, clients: ReadonlyMap<n
           'this operation is not supported with --engine, because the data is stored in the external server',
         );
       return cache;
-    },
-    whyLoading: options.whyLoading ?? (() => undefined),
-    checkReadiness() {
-      wasReady ||= options.status().isReady;
-      return wasReady;
     },
     tasks: new TaskRouter(() => server, cache?.tasks, clock),
     commandNamed: (name) => commands.lookup(withoutMark(name)),
@@ -254,7 +247,7 @@ export class RespApi {
     });
     this.#restoreSettings = captureSettings(server);
     this.#stopReadinessPoll = this.#clock.every(pollIntervalMs, () => {
-      if (server.checkReadiness()) this.#stopReadinessPoll();
+      if (!server.serving.isLoading) this.#stopReadinessPoll();
     });
   }
 
@@ -269,12 +262,12 @@ export class RespApi {
 
   /**
    * Sets the listener that is told whether the main thread needs to see every command. That is the case during CLIENT
-   * PAUSE or MONITOR, and while the node's availability is not `normal`.
+   * PAUSE or MONITOR, and while commands must wait or fail.
    */
   set onMainThreadRequired(listener: (isOn: boolean) => void) {
     const { monitors, pause, serving } = this.#server;
     this.#reportMainThreadRequired = () =>
-      listener(pause.isOn || monitors.isOn || serving.availability.kind !== 'normal');
+      listener(pause.isOn || monitors.isOn || serving.admit('command', 'failover') !== 'run');
     pause.onChange = this.#reportMainThreadRequired;
     monitors.onChange = this.#reportMainThreadRequired;
     this.#reportMainThreadRequired();

@@ -48,8 +48,7 @@ export function hasVisibleEffects(command: RespCommand, args: Arguments, { serve
  * commands could overtake the write: the node may become ready in between, and PUBLISH works even while it is loading.
  */
 export function isWriteRejectedWhileLoading(command: RespCommand, args: Arguments, client: RespClient): boolean {
-  const { server } = client;
-  const isRefused = !server.checkReadiness() || server.serving.availability.reason !== undefined;
+  const isRefused = client.server.serving.admit('command', 'none') !== 'run';
   return isRefused && command.kind !== 'session' && hasVisibleEffects(command, args, client);
 }
 

@@ -1,7 +1,6 @@
 import type { Arguments, RespClient, RespCommand } from '../command/command.ts';
 import { switchChannel } from '../shared/master-watch.ts';
 import { textOf } from '../syntax/arguments.ts';
-import { isEmbeddedStandby } from './outage-rules.ts';
 
 /** What `SubscriptionSync` needs from its connection. */
 export interface SyncedConnection {
@@ -46,7 +45,7 @@ export class SubscriptionSync {
     const { client, input, resume, destroy } = this.#connection;
     const { publisher } = client.server;
     if (!name.endsWith('subscribe') || !publisher.usesStream || !client.access || client.transaction) return true;
-    if (isEmbeddedStandby(client.server)) return true;
+    if (client.server.serving.dropsMessages) return true;
     // Sentinel clients must be able to subscribe during an election, to learn its result.
     if (args.length === 2 && textOf(args[1]!) === switchChannel) return true;
     const { receivedBytes, heldBytes } = input();
@@ -98,7 +97,7 @@ export class SubscriptionSync {
     if (!client.hasChangedSubscriptions || this.isAnnouncing) return;
     client.hasChangedSubscriptions = false;
     const { remoteSubscribers, relay, resources, publisher } = client.server;
-    if (!remoteSubscribers || !relay.links?.others().length || isEmbeddedStandby(client.server)) return;
+    if (!remoteSubscribers || !relay.links?.others().length || client.server.serving.dropsMessages) return;
     this.isAnnouncing = true;
     (async () => {
       for (const _ of remoteSubscribers.feed.sendInSteps()) await resources.slices.next();

@@ -11,10 +11,9 @@ export function publishTogether(steps: readonly Step[]): Promise<void> {
       for (let at = 0; at < steps.length; at++) steps[at]!.end(counts[at]);
     },
     (error: unknown) => {
-      // Libraries do not await PUBLISH, so an error would crash an embedded node's
-      // application. Delivery is at most once anyway, so report zero receivers.
+      // Delivery is at most once anyway.
       const isUnconfirmed =
-        server.serving.isEmbedded && error instanceof DcacheError && error.code === 'unknown-outcome';
+        server.serving.hidesLostMessages && error instanceof DcacheError && error.code === 'unknown-outcome';
       for (const step of steps)
         if (isUnconfirmed) step.end(0);
         else step.fail(error);

@@ -14,11 +14,10 @@ function cluster() {
   const send = ({ topic, parts }: RelayMessage): void =>
     receiveScript(parts[0]!, topic === RelayTopic.readerScript ? parts[1] : undefined, nodes[1]);
   const server = {
-    checkReadiness: () => true,
     scripts: nodes[0],
     relay: { send, queryAll: async () => [] },
     monitors: new Monitors(),
-    serving: { rules: { isDown: false } },
+    serving: { check: () => {} },
   };
   const connect = (access: 'read' | 'write', authorization: string) => {
     const client = { access, authorization, writer: { version: 2 }, server } as unknown as RespClient;

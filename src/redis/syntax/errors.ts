@@ -30,11 +30,6 @@ export class UnknownOutcomeError extends OutageError {}
 /** The error for a call from a script that was rejected before the command started. */
 export class RefusedCallError extends RespError {}
 
-/** The error that a node that is down returns for health checks and for requests about other nodes. */
-export function isolatedError(reason = 'it cannot reach a leader or its engine'): RespError {
-  return new RespError(`CLUSTERDOWN this node cannot serve requests because ${reason}; connect to another node`);
-}
-
 const outageCodes: ReadonlySet<ErrorCode> = new Set([
   'no-leader',
   'not-leader',

@@ -70,9 +70,9 @@ export class Admin implements AdminHandler {
     return this.#group;
   }
 
-  /** Like `#admitRequest`, for a change of the leader or the members. A cluster may need one to finish a handover. */
+  /** Like `#admitRequest`, for a change of the leader or the members. */
   async #admitMemberChange(): Promise<Group> {
-    return this.#group.requests.state === 'open' ? this.#group : this.#admitRequest();
+    return this.#group.serving.admit('member-change', 'none') === 'run' ? this.#group : this.#admitRequest();
   }
 
   async setMaxBytes(maxBytes: number): Promise<void> {

@@ -59,8 +59,6 @@ export interface ApiServerOptions extends Omit<NodeContext, 'tracing'> {
   readonly serving: ServingMonitor;
   /** See `AbandonedWrites.isHolding`. */
   readonly awaitsDisconnects?: () => boolean;
-  /** Returns why the node is still loading, if known. */
-  readonly whyLoading?: () => string | undefined;
   /** For `CLUSTER FAILOVER TAKEOVER`. Undefined on a node without a log. */
   readonly forceQuorum?: () => Promise<void>;
   /** Returns the log if it is on disk. */
@@ -215,7 +213,6 @@ export class ApiServer {
       forceQuorum,
       backup,
       holdsCommands: () => this.#options.waitingClients?.isHolding ?? false,
-      whyLoading: this.#options.whyLoading,
       status: () => diagnostics.status(),
       firstClientId: (settings.standalone ? 0 : randomInt(clientIdRanges)) * clientIdsPerRange + 1,
       disk: this.#options.disk,

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DcacheError, ReplyType } from '#protocol';
+import { ServingMonitor } from '#protocol/commands';
 import type { FindView } from '#state';
 import { HandClock, passUntil, turn, until } from '#testing';
 import { visit } from '../test/redis-visit.ts';
@@ -137,7 +138,9 @@ test('a write is refused while the error of an earlier one is in the output buff
 
 test('while the node starts, no message overtakes a write that is refused', async () => {
   const one = visit();
-  Object.defineProperty(one.connection.client.server, 'checkReadiness', { value: () => false });
+  Object.assign(one.connection.client.server, {
+    serving: new ServingMonitor({ clock: new HandClock(), phase: 'starting' }),
+  });
   await one.tell('PUBLISH c m\r\nSET a x\r\nPUBLISH c m\r\nGET a\r\n');
   await one.tell('PUBLISH c m\r\n');
   assert.deepEqual(one.said.match(/^\S+/gm), [':0', '-LOADING', '-CLUSTERDOWN', '-LOADING', ':0']);

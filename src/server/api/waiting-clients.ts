@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import type { Clock } from '#base';
+import type { ServingMonitor } from '#protocol/commands';
 
 /**
  * Once this many connections are held, new connections are served, and their commands fail. The limit does not apply
@@ -65,9 +66,16 @@ export class WaitingClients {
     else if (!this.isHolding) this.#serveHeldSockets();
   };
 
+  /** Holds connections whenever the current node's `admission` says that they must wait. */
+  follow(serving: ServingMonitor): void {
+    const apply = (): void => (serving.admit('connection', 'failover') === 'wait' ? this.hold() : this.release());
+    serving.listen(apply);
+    apply();
+  }
+
   /** Starts holding new connections, until `release` is called or the time limit expires. */
   hold(): void {
-    if (this.#state !== 'open') return;
+    if (this.#state !== 'open' || this.#isClosed) return;
     this.#state = 'holding';
     this.#cancelTimeout = this.#clock.after(this.#limitMs, () => {
       this.#state = 'timed-out';

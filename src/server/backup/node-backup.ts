@@ -66,8 +66,7 @@ export interface NodeBackupOptions
   extends FailoverOptions,
     Pick<BackupContext, 'settings' | 'clock' | 'logger' | 'hooks' | 'group' | 'machine' | 'localNode'> {
   /** Whether the node has caught up with its cluster, regardless of its availability. */
-  readonly isReady: () => boolean;
-  readonly onAvailability?: (availability: Availability) => void;
+  readonly isCaughtUp: () => boolean;
   /** Replaces the object store in simulations. */
   readonly storage?: ObjectStorage | undefined;
 }
@@ -142,10 +141,6 @@ export class NodeBackup implements RespBackup {
       schedule: this.#schedule,
       isStarted: () => this.#isStarted,
     });
-  }
-
-  get availability(): Availability {
-    return this.#monitor.current;
   }
 
   /** Whether the backup could break a tie between two voters, as far as this node knows. */
@@ -401,7 +396,7 @@ export class NodeBackup implements RespBackup {
     // first time has no such clients, so it counts as ready from the beginning.
     let wasReady = options.restart?.isNewProcess ?? true;
     const compute = (leaseState: LeaseState): Availability => {
-      wasReady ||= hooks.holdsClients === true && options.isReady();
+      wasReady ||= hooks.holdsClients === true && options.isCaughtUp();
       return availabilityOf(this.failover.facts(), {
         holdsClients: hooks.holdsClients === true && !this.#isStopping,
         wasReady,
@@ -411,7 +406,7 @@ export class NodeBackup implements RespBackup {
         isSealed: this.#handover.isSealed,
       });
     };
-    return new AvailabilityMonitor(this.#context, this.#access, compute, (next) => options.onAvailability?.(next));
+    return new AvailabilityMonitor(this.#context, this.#access, compute);
   }
 
   get #isStopping(): boolean {

@@ -88,7 +88,7 @@ export class Capacity {
 
   /** Checks memory and disk usage, and applies the options if necessary. */
   poll(): void {
-    if (!this.#isCaughtUp || this.#context.group.requests.state === 'closed') return;
+    if (!this.#isCaughtUp || this.#context.group.serving.phase === 'closed') return;
     if (!this.hasCheckedOptions && !this.#isCaughtUp()) {
       // The entries that the node has missed may not fit on its volume together.
       void this.#watchVolume()?.poll(this.#storedOptions.floorBytes, /* isCaughtUp */ false);

@@ -54,7 +54,7 @@ export class VolumeWatch {
     // Prevent concurrent measurements.
     this.#nextMeasureAtMs = Number.POSITIVE_INFINITY;
     await this.#volume.measure();
-    if (group.requests.state === 'closed') return;
+    if (group.serving.phase === 'closed') return;
     const facts = this.#collectFacts(this.#volume.space ?? { freeBytes: unlimited, usableBytes: unlimited });
     const plan = planVolume({ ...facts, floorBytes });
     group.log.node.limitLog(plan.logBytes);

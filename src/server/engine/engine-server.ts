@@ -66,20 +66,22 @@ export class EngineServer {
       logger,
     });
     const cache: EngineCache = new EngineCache(link, clock, () => this.servers(), this.#abandonedWrites);
-    this.#requests = new RequestGate(cache, settings, (isHit) => metrics.observeRead(isHit));
     this.#serving = new ServingMonitor({
       clock,
-      phase: () => this.#requests.state,
+      phase: 'starting',
+      isCaughtUp: () => this.#lifecycle.isStarted,
       hasLeader: () => link.client.discovery.isReady,
     });
+    this.#requests = new RequestGate(this.#serving, cache, settings, (isHit) => metrics.observeRead(isHit));
     this.#diagnostics = new NodeDiagnostics(nodeContext, context, {
-      isReady: () => this.isReady,
+      serving: this.#serving,
       servers: () => this.servers(),
       report: () => this.#report(),
       apiServer: () => this.#apiServer,
     });
     this.#apiServer = this.#makeApiServer(cache);
     this.#lifecycle = new Lifecycle(nodeContext, {
+      serving: this.#serving,
       requests: this.#requests,
       apiServer: this.#apiServer,
       startUp: () => this.#startUp(),
@@ -104,7 +106,7 @@ export class EngineServer {
 
   /** Whether this node is serving clients and can reach the engine. */
   get isReady(): boolean {
-    return this.#lifecycle.isServing && this.#serving.state === 'serving';
+    return this.#serving.checkReady();
   }
 
   /** Connects to the engine and binds the port. Rejects with an error that names the address that failed. */
@@ -169,7 +171,7 @@ export class EngineServer {
     await this.#relay.start();
     await this.#stats.start();
     this.#lifecycle.checkStarting();
-    this.#requests.open();
+    this.#serving.open();
     this.#abandonedWrites.start();
     this.#serving.start();
     const port = await this.#apiServer.listen(await listenAddresses(serfAddress.host), rpcPort);

@@ -1,5 +1,12 @@
 import { test } from 'node:test';
-import { type Command, CommandType, type DcacheError, ReplyType } from '#protocol/commands';
+import {
+  type Availability,
+  type Command,
+  CommandType,
+  type DcacheError,
+  ReplyType,
+  ServingMonitor,
+} from '#protocol/commands';
 import { checkRecordedReplies, HandClock, turn } from '#testing';
 import { RequestGate, type RequestTarget } from './request-gate.ts';
 
@@ -25,13 +32,14 @@ const requests: Record<string, (gate: RequestGate) => unknown> = {
 
 async function repliesIn(phase: string, kind: string, lease: string): Promise<string[]> {
   const clock = new HandClock();
-  const gate = new RequestGate(target, { defaultTtlMs: 0, maxValueBytes: 100 }, () => {});
-  if (phase !== 'created') gate.holdUntilOpen(clock, 5_000);
+  const serving = new ServingMonitor({ clock, phase: 'starting' });
+  const gate = new RequestGate(serving, target, { defaultTtlMs: 0, maxValueBytes: 100 }, () => {});
+  if (phase !== 'created') serving.expectToOpen(5_000);
   if (phase === 'overdue') clock.pass(5_000);
-  if (phase === 'open' || phase === 'closed') gate.open();
-  if (phase === 'closed') gate.close();
-  gate.suspend(kind === 'unavailable' || lease === 'expired' ? 'the reason' : undefined);
-  gate.hold(lease === 'confirming');
+  if (phase === 'open' || phase === 'closed') serving.open();
+  if (phase === 'closed') serving.close();
+  const reason = kind === 'failing-over' || kind === 'unavailable' ? 'the reason' : undefined;
+  serving.setAvailability({ kind, reason, lease: lease === 'valid' ? undefined : lease } as Availability);
   await turn();
   return Promise.all(
     Object.values(requests).map((request) => {

@@ -26,6 +26,7 @@ export interface GroupOptions<Owner> {
     | 'voters'
     | 'standalone'
     | 'zone'
+    | 'backupTakeoverMs'
     | 'defaultTtlMs'
     | 'readConsistency'
     | 'requestTimeoutMs'
@@ -64,8 +65,10 @@ export interface GroupOptions<Owner> {
   /** False if the members have different backup locations. */
   readonly isBackupShared?: () => boolean;
   readonly backupHealth?: ClusterHealthOptions['backup'];
-  /** Makes an embedded node's requests wait during a transient outage, which lasts at most `maxMs`. */
-  readonly outage?: { readonly maxMs: number; readonly checkTransient: () => boolean } | undefined;
+  /** Whether the node's only client is the application that hosts it. */
+  readonly isEmbedded?: boolean;
+  /** See `ServingSources.isCaughtUp`. */
+  readonly isCaughtUp: () => boolean;
   readonly onMembersChange?: () => void;
   /** Called for each key that a client reads. */
   readonly observeRead: (isHit: boolean) => void;

@@ -14,6 +14,7 @@ import { MemoryStorage } from '#raft';
 import type { Member } from '#serf';
 import { CacheStateMachine, writeIdentity } from '#state';
 import { until } from '#testing';
+import { LeaseView } from '../lease/lease-view.ts';
 import { oldestLevel } from '../log/feature-gate.ts';
 import { featureLevel } from '../peers/handshake.ts';
 import { resolveOptions } from '../settings/options.ts';
@@ -24,7 +25,7 @@ import type { Links, PartOptions } from './group-options.ts';
 function newGroup(
   clock: Clock,
   isAlone: boolean,
-  options: Pick<PartOptions, 'checkWrite' | 'outage'> = {},
+  options: Pick<PartOptions, 'checkWrite' | 'isEmbedded'> = {},
   backup?: string,
 ): Group {
   const identity = new ByteWriter();
@@ -53,6 +54,7 @@ function newGroup(
     makeStateMachine: (onStamp) => new CacheStateMachine({ maxBytes: 1_048_576 }, onStamp),
     connect: () => links as unknown as Links,
     observeRead: nothing,
+    isCaughtUp: () => true,
     clock,
     logger: silentLogger,
     onFatal: assert.ifError,
@@ -106,6 +108,26 @@ test('a write that the owner of the group rejects does not change the state', as
   const write = async () => group.router.write({ type: CommandType.set, key, value: key, ttlMs: 0, flags: 0 });
   await assert.rejects(write, /too far behind/);
   assert.equal(group.stateMachine.read(key), undefined);
+});
+
+test('other threads read under the lease only while requests are admitted', async (t) => {
+  const group = newGroup(systemClock, true);
+  t.after(() => {
+    group.stopTasks();
+    return group.stop();
+  });
+  await group.start(true);
+  const view = new LeaseView(group.leaseTable.memory, systemClock, () => {});
+  const canRead = (): boolean => {
+    group.leaseTable.open({ monotonicMs: Number.POSITIVE_INFINITY, wallMs: Number.POSITIVE_INFINITY }, 0);
+    return view.checkOpen();
+  };
+  group.serving.setAvailability({ kind: 'unavailable', reason: 'replaced' });
+  assert.equal(canRead(), false);
+  group.serving.setAvailability({ kind: 'normal' });
+  assert.equal(canRead(), true);
+  group.serving.close();
+  assert.equal(canRead(), false);
 });
 
 test('replaying a backup does not advance log time, because the founder may set its time back', async () => {
@@ -162,10 +184,10 @@ test('a sort is rejected if an unapplied write makes its source too large, and t
 });
 
 test('a server with another member drops an abandoned write, and an embedded node does not', async (t) => {
-  async function screen(outage: PartOptions['outage']): Promise<void> {
+  async function screen(isEmbedded: boolean): Promise<void> {
     let aheadMs = 0;
     const clock = { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + aheadMs };
-    const group = newGroup(clock, false, { outage });
+    const group = newGroup(clock, false, { isEmbedded });
     t.after(() => {
       group.stopTasks();
       return group.stop();
@@ -179,8 +201,8 @@ test('a server with another member drops an abandoned write, and an embedded nod
     group.abandonedWrites.onUp(/* wasUnreachable */ false);
     await group.router.screen({ failsFast: false, leftAtMs: sentAtMs + 1_000, checkedAtMs: sentAtMs }, sentAtMs);
   }
-  await assert.rejects(screen(undefined), /the client left/);
-  await assert.doesNotReject(screen({ maxMs: 60_000, checkTransient: () => true }));
+  await assert.rejects(screen(false), /the client left/);
+  await assert.doesNotReject(screen(true));
 });
 
 test('after a read of either kind, a node keeps its entries while it installs a snapshot', async (t) => {

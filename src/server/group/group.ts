@@ -35,6 +35,7 @@ import { trackLeaderLoss } from './leader-loss.ts';
 import { withMemberNames } from './member-names.ts';
 import { createMemberParts } from './member-parts.ts';
 import { MemoryReturn } from './memory-return.ts';
+import { maxOutageMs, trackOutage } from './outage.ts';
 import type { PeriodicTasks } from './periodic-tasks.ts';
 import { isMember, maxBarrierMs } from './replica-reader.ts';
 import { createRequestParts } from './request-parts.ts';
@@ -42,8 +43,8 @@ import type { Requests } from './requests.ts';
 import type { Router } from './router.ts';
 import { withEntrySkipping } from './skipping-machine.ts';
 import { createStateParts } from './state-parts.ts';
-import { trailingBytesOf } from './trailing-bytes.ts';
 
+const maxTrailingBytes = 64 * 1_048_576;
 /** Interval at which an idle store frees some of the memory of deleted entries, in milliseconds. */
 const cleanupIntervalMs = 100;
 /** Interval of the tasks passed to `addPeriodicTask` while the node is applying writes, in milliseconds. */
@@ -89,6 +90,7 @@ export class Group {
   readonly router: Router;
   readonly requests: Requests;
   readonly #options: GroupOptions<Group>;
+  readonly #checkOutage: (() => boolean) | undefined;
   readonly #voterClocks: VoterClocks;
   readonly #periodicTasks: PeriodicTasks;
   /** Functions that stop the periodic tasks. */
@@ -132,14 +134,20 @@ export class Group {
     this.quorum = members.quorum;
     this.forceQuorum = members.forceQuorum;
 
+    const isUp = (): boolean => this.serving.state !== 'fenced' && this.ensureLeaderConnected();
+    if (options.isEmbedded)
+      this.#checkOutage = trackOutage({ leader: () => this.log.leader(), isUp }, options.settings, options.clock);
     this.serving = new ServingMonitor({
       clock: options.clock,
-      phase: () => this.requests.state,
+      phase: 'starting',
+      isCaughtUp: options.isCaughtUp,
       hasLeader: () => this.hasLeader,
+      whyNoLeader: () => options.localNode.noClusterAdvice,
       whyStuck: () => this.health.node.checkStuck(),
       pollLocalOutage: (ticks) => members.localOutage.poll(ticks),
-      checkTransient: options.outage?.checkTransient,
+      checkTransient: this.#checkOutage,
     });
+    if (this.#checkOutage) this.serving.listen(this.#checkOutage);
     const parts = createRequestParts(options, state, this.links, {
       nameOf,
       serving: this.serving,
@@ -201,9 +209,8 @@ export class Group {
     if (!shouldBootstrap && log.status().confState.voters.length === 1) near.delayWrites(node.leaseMs);
     this.#startTasks();
     if (beforeOpen) await beforeOpen();
-    if (this.requests.state === 'closed') return;
-    this.requests.open();
-    this.serving.update();
+    if (this.serving.phase === 'closed') return;
+    this.serving.open();
     if (shouldBootstrap && configure) await configure();
     membership.start();
   }
@@ -223,12 +230,6 @@ export class Group {
     const { appliedIndex: index, revision } = stateMachine;
     if (this.#hasRestoredState) changes.record({ index, place: 0, kind: 'replaced', key: new Uint8Array(), revision });
     return this.#hasRestoredState;
-  }
-
-  /** Rejects all requests with `reason`, including reads on other threads. Pass undefined to resume. */
-  suspend(reason: string | undefined): void {
-    this.requests.suspend(reason);
-    this.leaseTable.suspend(reason !== undefined);
   }
 
   /**
@@ -319,6 +320,7 @@ export class Group {
     this.relay.linkUp(id);
     this.messages.membersChanged(id);
     this.leaveNotices.linkUp(id);
+    this.#checkOutage?.();
     this.#options.onLinkChange?.(id, /* isOpen */ true);
     this.health.onConnect(id);
     this.membership.poll();
@@ -330,6 +332,7 @@ export class Group {
     this.lostNodes.onDisconnect(id);
     this.tasks.linkDown(id);
     this.messages.linkDown(id);
+    this.#checkOutage?.();
     this.#options.onLinkChange?.(id, /* isOpen */ false);
     this.health.onDisconnect(id);
     this.relay.links.onChange(id, /* isOpen */ false);
@@ -374,7 +377,7 @@ export class Group {
       trailingBytes: trailingBytesOf(stateMachine.store.stats().maxBytes, settings.inMemory),
       clock,
       logger: withMemberNames(logger, (id) => this.nameOf(id)),
-      outcomeTimeoutMs: this.#options.outage?.maxMs ?? settings.requestTimeoutMs,
+      outcomeTimeoutMs: this.#options.isEmbedded ? maxOutageMs(settings) : settings.requestTimeoutMs,
       ...raft,
     });
   }
@@ -420,7 +423,7 @@ export class Group {
 
   /** A single node drops no writes, so it saves the timer that detects pauses. */
   #watchForPauses(): void {
-    if (this.log.otherMemberIds().length > 0 && !this.#options.outage) this.abandonedWrites.start();
+    if (this.log.otherMemberIds().length > 0 && !this.#options.isEmbedded) this.abandonedWrites.start();
     else this.abandonedWrites.stop();
   }
 
@@ -448,4 +451,14 @@ export class Group {
     this.membership.poll();
     this.serving.update();
   }
+}
+
+/**
+ * Returns how many bytes of applied entries the log retains for lagging followers. An in-memory log must fit the node's
+ * memory budget. Its limit grows with the cache size, because a follower needs the entries that are written while it is
+ * receiving a snapshot.
+ */
+function trailingBytesOf(maxBytes: number, inMemory: boolean): number {
+  if (!inMemory) return maxTrailingBytes;
+  return Math.min(maxTrailingBytes, Math.max(hostLimits().tables.trailingLogBytes, Math.floor(maxBytes / 8)));
 }

@@ -50,7 +50,7 @@ test('a lease ends when it is closed, and when the node takes no more requests',
   open();
   await get('a');
   assert.equal(log.barriers, 1);
-  lease.end();
+  lease.suspend(/* isSuspended */ true);
   open();
   await get('a');
   assert.equal(log.barriers, 2);

@@ -79,7 +79,7 @@ export function createMemberParts(
     members: hooks.memberNames,
     isLeading: () => log.isLeader && log.status().appliedTerm === log.status().term,
     // Only embedded nodes track outages. Their `expect` option is the smallest size that the cluster should have.
-    isElastic: () => options.outage !== undefined && hooks.memberNames().length >= (settings.bootstrapExpect ?? 0),
+    isElastic: () => options.isEmbedded === true && hooks.memberNames().length >= (settings.bootstrapExpect ?? 0),
     clock,
   });
   const leaveNotices = new LeaveNotices({ log, links, members, clock });

@@ -3,13 +3,14 @@ import {
   type Command,
   CommandType,
   DcacheError,
+  type Deadline,
   type Found,
   NotAppendedError,
   ReadLevel,
   type ReadOptions,
   type Reply,
   type RequestOptions,
-  type ServingMonitor,
+  type RequestWait,
   type SessionStamp,
 } from '#protocol/commands';
 import type { RaftStatus } from '#raft';
@@ -19,7 +20,6 @@ import { unlessExpired, viewIn } from '#state';
 import type { LeaseView } from '../lease/lease-view.ts';
 import type { LogTime } from '../log/log-time.ts';
 import type { ReplicatedLog } from '../log/replicated-log.ts';
-import type { Deadline, RequestWait } from './request-wait.ts';
 
 /** The replica to read, and the default consistency level. */
 export interface ReplicaView {
@@ -29,9 +29,6 @@ export interface ReplicaView {
   readonly clock: Clock;
   readonly lease: LeaseView;
   readonly readConsistency: ReadLevel;
-  readonly serving: ServingMonitor;
-  /** Whether this node has fallen behind because its disk is not responding. Default: never. */
-  readonly hasHungDisk?: () => boolean;
 }
 
 /**
@@ -43,8 +40,6 @@ const maxSkewMs = 1_000;
 const timeAdvanceTimeoutMs = 1_000 * timeoutScale;
 /** A read barrier that takes longer is repeated, because its messages may have been lost. */
 export const maxBarrierMs = 2_000;
-/** A barrier that starts just before the deadline may still take this long, in milliseconds. */
-const minRetryMs = 100;
 
 /**
  * Reads the local store at a consistency level: immediately, under the node's lease, or after the read barrier. The
@@ -122,11 +117,9 @@ export class ReplicaReader {
 
   /** Returns the barrier for linearizable reads. Does not wait for a leader. See `Deadline` for `failsFast`. */
   barrier(failsFast: boolean): Promise<void> {
-    const { log, serving, hasHungDisk } = this.#context;
-    // Behind a hung disk, each barrier only runs into its timeout. Redis reads skip it once a client has been sent away.
-    if ((failsFast || serving.endCount > 0) && serving.isServedElsewhere(failsFast) && hasHungDisk?.())
+    if (this.#wait.skipsBarrier(failsFast))
       return Promise.reject(new NotAppendedError('the disk of this node is not responding'));
-    return log.readBarrier();
+    return this.#context.log.readBarrier();
   }
 
   /** Resolves when this node has applied a write that the leader has acknowledged. */
@@ -191,15 +184,13 @@ export class ReplicaReader {
     failsFast: boolean,
   ): Promise<Result> {
     const { barrier, after } = options;
-    const { serving, clock } = this.#context;
-    // An embedded node's application has no other node, so the first barrier does not count towards its timeout.
-    const startMs = serving.isEmbedded ? undefined : clock.monotonicMs();
+    const startMs = this.#wait.startOfRead();
     const callerBarrier = barrier && after ? barrier.then(() => this.catchUp(after)) : barrier;
     // An async function would create several more promises, which cost as much as the read.
     return (callerBarrier ?? this.barrier(failsFast)).then(
       () => this.#readAfterBarrier(options, read),
       async (error) => {
-        const nowMs = clock.monotonicMs();
+        const nowMs = this.#context.clock.monotonicMs();
         // A barrier outlasts its timeout if the process was paused. That time must not use up the wait for an election.
         const sinceMs = Math.max(startMs ?? nowMs, nowMs - maxBarrierMs);
         await this.#awaitBarrier(this.#wait.deadlineOf(options, sinceMs, failsFast), error);
@@ -263,39 +254,19 @@ export class ReplicaReader {
     return this.#wait.deadlineOf(options, this.#context.clock.monotonicMs());
   }
 
-  /** Resolves when a read should retry its barrier. If the node is stuck, a rejection explains why. */
-  async #awaitRetry(deadline: Deadline): Promise<void> {
-    const { log, serving, hasHungDisk } = this.#context;
-    const reason = serving.stuckReason;
-    if (reason === undefined) return this.#wait.beforeRetry(deadline);
-    const stuckError = new DcacheError(
-      'not-ready',
-      `this node cannot serve reads, because ${reason}; use another node`,
-    );
-    // A slow node may still catch up in time, but a full or hung disk needs an operator. An embedded node's application
-    // has no other node, so its reads keep waiting for a hung disk.
-    const needsOperator = log.status().isDiskFull || (!serving.isEmbedded && hasHungDisk?.());
-    const canMove = deadline.failsFast && serving.isServedElsewhere(deadline.failsFast);
-    if ((needsOperator && !serving.checkTransient()) || canMove) throw stuckError;
-    await this.#wait.beforeRetry(deadline).catch(() => Promise.reject(stuckError));
-  }
-
   /**
    * Waits for the read barrier, and retries when there is a new leader. `failure` is the error of an earlier attempt.
    */
   async #awaitBarrier(deadline: Deadline, failure?: unknown): Promise<void> {
-    const { clock, serving } = this.#context;
     let error = failure;
     for (;;) {
       if (error !== undefined) {
         if (!(error instanceof NotAppendedError)) throw error;
-        await this.#awaitRetry(deadline);
+        await this.#wait.beforeReadRetry(deadline, this.#context.log.status().isDiskFull);
       }
       try {
         const barrier = this.barrier(deadline.failsFast);
-        if (error === undefined || serving.isEmbedded) return await barrier;
-        const leftMs = Math.max(minRetryMs, deadline.untilMs - clock.monotonicMs());
-        return await inTime(clock, leftMs, barrier, () => new NotAppendedError('the deadline has passed'));
+        return await (error === undefined ? barrier : this.#wait.limitBarrier(barrier, deadline));
       } catch (thrown) {
         error = thrown;
       }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Clock, systemClock } from '#base';
 import { type Command, CommandType, type Found, ReplyType } from '#protocol';
-import type { WriteReceiver } from '#protocol/commands';
+import { ServingMonitor, type WriteReceiver } from '#protocol/commands';
 import { HandClock, turn } from '#testing';
 import { RequestGate, type RequestTarget } from './request-gate.ts';
 
@@ -26,11 +26,12 @@ test('a node that stops refuses new requests, and waits for the pending reads an
     servers: () => [],
   };
   const hits: boolean[] = [];
-  const gate = new RequestGate(target, { defaultTtlMs: 500, maxValueBytes: 100 }, (isHit) => hits.push(isHit));
+  const serving = new ServingMonitor({ clock: systemClock, phase: 'starting' });
+  const gate = new RequestGate(serving, target, { defaultTtlMs: 500, maxValueBytes: 100 }, (isHit) => hits.push(isHit));
   await assert.rejects(gate.write(set), { code: 'no-leader' });
-  gate.open();
+  serving.open();
   const [write, read] = [gate.write(set), gate.read(key)];
-  gate.close();
+  serving.close();
   await assert.rejects(gate.write(set), { code: 'stopping' });
   await assert.rejects(gate.read(key), { code: 'stopping' });
   await assert.rejects(gate.readMany([key]), { code: 'stopping' });
@@ -59,21 +60,35 @@ test('requests wait for a starting node, on their own timeout, unless the start 
     const waitedMs: number[] = [];
     const read: RequestTarget['read'] = async (_, options) =>
       void waitedMs.push(clock.monotonicMs() - options!.sinceMs!);
-    const gate = new RequestGate({ read } as RequestTarget, { defaultTtlMs: 0, maxValueBytes: 100 }, () => {});
-    gate.holdUntilOpen(clock, 5_000);
+    const serving = new ServingMonitor({ clock, phase: 'starting' });
+    const gate = new RequestGate(serving, { read } as RequestTarget, { defaultTtlMs: 0, maxValueBytes: 100 }, () => {});
+    serving.expectToOpen(5_000);
     const outcome = gate.read(key).catch(({ code }) => code);
     clock.pass(startMs);
     await turn();
-    gate.open();
+    serving.open();
     assert.deepEqual([await outcome, waitedMs], startMs < 5_000 ? [undefined, [startMs]] : ['no-leader', []]);
     assert.equal(clock.pendingTimers, 0);
   }
 });
 
-test('a starting node that is suspended rejects requests immediately', async () => {
-  const gate = new RequestGate({} as RequestTarget, { defaultTtlMs: 0, maxValueBytes: 100 }, () => {});
-  gate.holdUntilOpen(new HandClock(), 5_000);
-  gate.suspend('this node is a standby');
-  const outcome = gate.read(key).catch(({ code }) => code);
-  assert.equal(await Promise.race([outcome, turn().then(() => 'still waiting')]), 'no-leader');
+test('writes that wait for the start or the lease stay in order, also through a brief fence', async () => {
+  const serving = new ServingMonitor({ clock: new HandClock(), phase: 'starting' });
+  const ttls: unknown[] = [];
+  const target = { submit: (command: Command) => void ttls.push('ttlMs' in command && command.ttlMs) };
+  const gate = new RequestGate(serving, target as never, { defaultTtlMs: 0, maxValueBytes: 100 }, () => {});
+  serving.expectToOpen(5_000);
+  void gate.write({ ...set, ttlMs: 1 });
+  serving.setAvailability({ kind: 'unavailable', reason: 'the log has a seal' });
+  await turn();
+  serving.setAvailability({ kind: 'electing', lease: 'confirming' });
+  serving.open();
+  void gate.write({ ...set, ttlMs: 2 });
+  serving.update();
+  void gate.write({ ...set, ttlMs: 3 });
+  await turn();
+  assert.deepEqual(ttls, []);
+  serving.setAvailability({ kind: 'normal' });
+  await turn();
+  assert.deepEqual(ttls, [1, 2, 3]);
 });

@@ -17,7 +17,6 @@ import { Relay } from '../peers/relay.ts';
 import { TaskLink } from '../peers/task-link.ts';
 import { TimeProbe } from '../peers/time-probe.ts';
 import type { Links, PartOptions } from './group-options.ts';
-import { keepsWaiting } from './request-wait.ts';
 import { Requests } from './requests.ts';
 import { Router } from './router.ts';
 import type { StateParts } from './state-parts.ts';
@@ -54,7 +53,7 @@ export function createRequestParts(
   links: Links,
   { nameOf, leaseTable, serving, hasHungDisk }: RequestHooks,
 ): RequestParts {
-  const { settings, localNode, clock } = options;
+  const { settings, clock } = options;
   const { requestTimeoutMs, readConsistency } = settings;
   const { log, time, timeSource, stateMachine, changes } = state;
   const timeProbe = new TimeProbe({ links, log, time, clock: timeSource });
@@ -64,7 +63,7 @@ export function createRequestParts(
     links,
     backlogBytes,
     requestTimeoutMs,
-    keepsWaiting: () => keepsWaiting(serving),
+    keepsWaiting: () => serving.keepsWaiting(),
     clock,
   });
   const relay = new Relay(
@@ -99,7 +98,7 @@ export function createRequestParts(
     sender: links,
     log,
     waitForLeader: (sinceMs, caller) => router.waitForLeader(sinceMs, caller),
-    keepsWaiting: () => keepsWaiting(serving),
+    keepsWaiting: () => serving.keepsWaiting(),
     clock,
   });
   stateMachine.onReceipt = (content) => {
@@ -107,11 +106,11 @@ export function createRequestParts(
     if (content) messages.onReceiptApplied(content, stateMachine.appliedIndex);
   };
   const { volume, groupCommit } = createWritePath(options, state, gate, near);
-  const isFollowing = (): boolean => serving.hasLeader && log.leader() !== log.id;
+  const isFollowing = (): boolean => log.leader() !== 0 && log.leader() !== log.id;
   const abandonedWrites = new AbandonedWrites({
     ...options,
     // An embedded node's application has no other node. A joining node knows its leader before it knows the members.
-    hasOtherNodes: () => !serving.isEmbedded && (isFollowing() || log.otherMemberIds().length > 0),
+    hasOtherNodes: () => !options.isEmbedded && (isFollowing() || log.otherMemberIds().length > 0),
     pendingBytes: () => router.inFlightBytes,
   });
   const router: Router = new Router({
@@ -128,14 +127,20 @@ export function createRequestParts(
     requestTimeoutMs,
     serving,
     hasHungDisk,
-    whyNoLeader: () => localNode.noClusterAdvice,
   });
   const runner = new TaskRunner({ link: tasks, groupCommit, log, stateMachine });
-  const requests: Requests = new Requests(router, stateMachine, time, changes, runner, settings, options.observeRead);
-  requests.onClose = () => {
-    leaseTable.end();
-    serving.update();
-  };
+  const requests: Requests = new Requests(
+    serving,
+    router,
+    stateMachine,
+    time,
+    changes,
+    runner,
+    settings,
+    options.observeRead,
+  );
+  // Other threads read under the lease without passing the gate.
+  serving.listen(() => leaseTable.suspend(serving.admit('request', 'none') !== 'run'));
   return { timeProbe, messages, relay, forwarder, near, tasks, volume, groupCommit, abandonedWrites, router, requests };
 }
 

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ServerInfo } from '#protocol';
-import { NotAppendedError } from '#protocol/commands';
+import { NotAppendedError, ServingMonitor } from '#protocol/commands';
 import type { CacheStateMachine } from '#state';
+import { HandClock } from '#testing';
 import type { LogTime } from '../log/log-time.ts';
 import { make } from '../test/router.ts';
 import type { ChangeFeed } from '../watch/change-feed.ts';
@@ -10,9 +11,10 @@ import { Requests } from './requests.ts';
 import type { Router } from './router.ts';
 import type { TaskRunner } from './task-runner.ts';
 
-function newRequests(router: Router): Requests {
+function newRequests(serving: ServingMonitor, router: Router): Requests {
   const none = undefined as unknown;
   return new Requests(
+    serving,
     router,
     none as CacheStateMachine,
     none as LogTime,
@@ -26,9 +28,10 @@ function newRequests(router: Router): Requests {
 test('a node that has just joined does not return an incomplete list of members', () => {
   const state = { members: [{ id: 'n1' }] as unknown as ServerInfo[], isComplete: false };
   const router = { servers: () => state.members, knowsMembers: () => state.isComplete } as unknown as Router;
-  const requests = newRequests(router);
+  const serving = new ServingMonitor({ clock: new HandClock(), phase: 'starting' });
+  const requests = newRequests(serving, router);
   assert.deepEqual(requests.servers(), [], 'while it starts');
-  requests.open();
+  serving.open();
   assert.throws(() => requests.servers(), { code: 'not-ready' });
   assert.deepEqual(requests.knownServers(), state.members);
   state.isComplete = true;
@@ -36,9 +39,11 @@ test('a node that has just joined does not return an incomplete list of members'
 });
 
 test('behind a hung disk, the barrier of the I/O threads fails immediately', async () => {
-  const { router, passInLocalOutage } = make({ hasHungDisk: () => true }, { whyStuck: () => 'its disk hangs' });
-  const requests = newRequests(router);
-  requests.open();
+  const { router, serving, passInLocalOutage } = make(
+    { hasHungDisk: () => true },
+    { whyStuck: () => 'its disk hangs' },
+  );
+  const requests = newRequests(serving, router);
   await passInLocalOutage(1);
   await assert.rejects(requests.barrier(), NotAppendedError);
 });

@@ -1,5 +1,5 @@
 import type { Caller } from '#base';
-import { DcacheError, type ReadLevel, type Reply, type ServerInfo } from '#protocol/commands';
+import { DcacheError, type ReadLevel, type Reply, type ServerInfo, type ServingMonitor } from '#protocol/commands';
 import type { LibrariesListener, StoreReadOptions, Transact } from '#redis';
 import type { CacheStateMachine, ChangeListener, Find, FindView } from '#state';
 import type { EvictionPolicy, Store } from '#store';
@@ -24,6 +24,7 @@ export class Requests extends RequestGate {
 
   /** See `RequestGate` for `settings` and `observeRead`. */
   constructor(
+    serving: ServingMonitor,
     router: Router,
     stateMachine: CacheStateMachine,
     time: LogTime,
@@ -32,7 +33,7 @@ export class Requests extends RequestGate {
     settings: WriteSettings,
     observeRead: (isHit: boolean) => void,
   ) {
-    super(router, settings, observeRead);
+    super(serving, router, settings, observeRead);
     this.#router = router;
     this.#stateMachine = stateMachine;
     this.#time = time;
@@ -92,13 +93,13 @@ export class Requests extends RequestGate {
    * list is incomplete.
    */
   override servers(): readonly ServerInfo[] {
-    if (this.state === 'starting' || this.#router.knowsMembers()) return this.knownServers();
+    if (this.serving.phase === 'starting' || this.#router.knowsMembers()) return this.knownServers();
     throw new DcacheError('not-ready', 'this node does not know all cluster members yet; try another node');
   }
 
   /** Returns the members known to this node. The list may be incomplete, and is empty during startup. */
   knownServers(): readonly ServerInfo[] {
-    return this.state === 'starting' ? [] : this.#router.servers();
+    return this.serving.phase === 'starting' ? [] : this.#router.servers();
   }
 
   get store(): Store {

@@ -11,7 +11,10 @@ import {
   type Reply,
   ReplyType,
   type RequestOptions,
+  type RequestWait,
+  type RequestWaitOptions,
   type ServerInfo,
+  type ServingMonitor,
   type SessionStamp,
   takesSession,
   type WriteReceiver,
@@ -23,12 +26,12 @@ import { promisifyWrite, type WaitingWrite } from '../log/write-receiver.ts';
 import type { Forwarder } from '../peers/forwarder.ts';
 import { NodeSession } from '../peers/node-session.ts';
 import { isMember, ReplicaReader, type ReplicaView } from './replica-reader.ts';
-import { RequestWait, type RequestWaitOptions } from './request-wait.ts';
 import { ValueReader } from './value-reader.ts';
 import { WriteObservers } from './write-observers.ts';
 import { WriteWindow } from './write-window.ts';
 
 export interface RouterOptions extends ReplicaView, RequestWaitOptions {
+  readonly serving: ServingMonitor;
   readonly groupCommit: GroupCommit;
   readonly forwarder: Forwarder;
   readonly abandonedWrites?: Pick<AbandonedWrites, 'screen' | 'holdInput'>;
@@ -78,7 +81,7 @@ export class Router implements CommandHandler {
   constructor(context: RouterOptions) {
     this.#context = context;
     this.#session = new NodeSession(context.clock);
-    this.#wait = new RequestWait(context);
+    this.#wait = context.serving.createRequestWait(context);
     this.reader = new ReplicaReader(context, this.#wait, (command, options) => this.write(command, options));
     // Only HTTP and gRPC clients read whole values.
     this.values = new ValueReader(

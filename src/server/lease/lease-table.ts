@@ -17,7 +17,7 @@ export class LeaseTable implements LeaseReader {
   readonly memory: SharedArrayBuffer = newLeaseMemory();
   readonly #times = timesIn(this.memory);
   readonly #counts = countsIn(this.memory);
-  #state: 'open' | 'closed' | 'ended' = 'closed';
+  #isOpen = false;
   #isSuspended = false;
   /** The end of the lease that Raft has granted. */
   #grantedUntil: LeaseMoment = { monotonicMs: 0, wallMs: 0 };
@@ -42,18 +42,17 @@ export class LeaseTable implements LeaseReader {
 
   /** Starts or extends the lease. Reads after the monotonic time `renewAtMs` request a renewal. */
   open(until: LeaseMoment, renewAtMs: number): void {
-    if (this.#state === 'ended') return;
     this.#grantedUntil = until;
     this.#publishExpiry();
     this.#times.store(TimeIndex.renew, renewAtMs);
-    if (this.#state === 'closed') Atomics.sub(this.#counts, CounterIndex.blocking, 1);
-    this.#state = 'open';
+    if (!this.#isOpen) Atomics.sub(this.#counts, CounterIndex.blocking, 1);
+    this.#isOpen = true;
   }
 
   /** Stops leased reads until the next `open`. */
   close(): void {
-    if (this.#state !== 'open') return;
-    this.#state = 'closed';
+    if (!this.#isOpen) return;
+    this.#isOpen = false;
     Atomics.add(this.#counts, CounterIndex.blocking, 1);
     this.#times.store(TimeIndex.until, 0);
     this.#times.store(TimeIndex.renew, 0);
@@ -62,7 +61,7 @@ export class LeaseTable implements LeaseReader {
   /** Caps all read leases at `until`, which is when the backup's writer lease expires. */
   capExpiry(until: LeaseMoment): void {
     this.#limit = until;
-    if (this.#state === 'open') this.#publishExpiry();
+    if (this.#isOpen) this.#publishExpiry();
   }
 
   /** Blocks or unblocks all leased reads, regardless of any lease that Raft grants. */
@@ -70,12 +69,6 @@ export class LeaseTable implements LeaseReader {
     if (isSuspended === this.#isSuspended) return;
     Atomics.add(this.#counts, CounterIndex.blocking, isSuspended ? 1 : -1);
     this.#isSuspended = isSuspended;
-  }
-
-  /** Closes the lease permanently, because the node no longer accepts requests. */
-  end(): void {
-    this.close();
-    this.#state = 'ended';
   }
 
   #publishExpiry(): void {

@@ -1,4 +1,5 @@
 import type { Activity, ServerInfo } from '#protocol';
+import type { ServingMonitor } from '#protocol/commands';
 import type { ApiServer } from '../api/api-server.ts';
 import type { Diagnostics } from '../api/http/internal.ts';
 import type { NodeContext } from '../context/node-context.ts';
@@ -12,7 +13,7 @@ import { version } from '../version.ts';
 
 /** The source of diagnostics, which each kind of node implements. */
 export interface ReportingNode {
-  isReady(): boolean;
+  readonly serving: ServingMonitor;
   servers(): readonly ServerInfo[];
   /** The cluster ID. Default: none. */
   cluster?(): string | undefined;
@@ -39,7 +40,7 @@ export class NodeDiagnostics implements Diagnostics {
   }
 
   get isReady(): boolean {
-    return this.#node.isReady();
+    return this.#node.serving.checkReady();
   }
 
   servers(): readonly ServerInfo[] {

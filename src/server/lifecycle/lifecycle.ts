@@ -1,6 +1,8 @@
 import { availableParallelism } from 'node:os';
 import { alignedClock, pause, StartError, silentLogger } from '#base';
-import { DcacheError, defaultLimits } from '#protocol/commands';
+import { DcacheError, defaultLimits, type ServingMonitor } from '#protocol/commands';
+import { RaftError } from '#raft';
+import { SerfError } from '#serf';
 import type { ApiServer } from '../api/api-server.ts';
 import type { NodeContext } from '../context/node-context.ts';
 import type { ServerContext } from '../context/server-context.ts';
@@ -13,7 +15,6 @@ import { InputGuard } from '../security/input-guard.ts';
 import { Security } from '../security/security.ts';
 import { resolveOptions, type ServerOptions } from '../settings/options.ts';
 import { threadCount } from '../settings/thread-count.ts';
-import { withRemedy } from './start-remedy.ts';
 import { describeTakenPorts } from './taken-ports.ts';
 
 /**
@@ -58,6 +59,7 @@ export function createNodeContext(options: ServerOptions, context: ServerContext
 
 /** The components and lifecycle steps that differ between kinds of nodes. */
 export interface NodeKind {
+  readonly serving: ServingMonitor;
   readonly requests: RequestGate;
   readonly apiServer: ApiServer;
   /** Starts all components, opening the port last. Must call `checkStarting` after each slow step. */
@@ -83,28 +85,15 @@ export class Lifecycle {
   #stopPromise: Promise<void> | undefined;
   #tearDownPromise: Promise<void> | undefined;
   #isStarted = false;
-  #isLeaving = false;
 
   constructor(nodeContext: NodeContext, kind: NodeKind) {
     this.#nodeContext = nodeContext;
     this.#kind = kind;
   }
 
+  /** Whether startup has finished. Readiness requires this, because a node that is stopped earlier does not drain. */
   get isStarted(): boolean {
     return this.#isStarted;
-  }
-
-  /** Whether the node is about to stop. If so, it is no longer ready, even though it is still serving clients. */
-  get isLeaving(): boolean {
-    return this.#isLeaving;
-  }
-
-  /**
-   * Whether startup has finished and shutdown has not begun. Readiness requires this, because a node that is stopped
-   * during startup does not drain its clients.
-   */
-  get isServing(): boolean {
-    return this.#isStarted && !this.#isLeaving;
   }
 
   async start(): Promise<void> {
@@ -121,7 +110,7 @@ export class Lifecycle {
 
   /** Throws if the node was stopped during startup. */
   checkStarting(): void {
-    if (this.#isLeaving) throw new DcacheError('stopping', 'the node was stopped during startup');
+    if (this.#kind.serving.isLeaving) throw new DcacheError('stopping', 'the node was stopped during startup');
   }
 
   /**
@@ -134,7 +123,7 @@ export class Lifecycle {
     const { id, drainMs } = settings;
     if (!this.#isStarted) return;
     if (drainMs === 0) return this.#kind.linger?.(this.#drainController.signal);
-    this.#isLeaving = true;
+    this.#kind.serving.leave();
     logger.info({ id, ms: drainMs }, 'draining: serving clients until load balancers detect the shutdown');
     const drainDelay = pause(clock, drainMs, this.#drainController.signal);
     await this.#kind.resign();
@@ -144,7 +133,7 @@ export class Lifecycle {
   }
 
   stop(): Promise<void> {
-    this.#isLeaving = true;
+    this.#kind.serving.leave();
     this.#drainController.abort();
     this.#stopPromise ??= this.#stop();
     return this.#stopPromise;
@@ -165,7 +154,7 @@ export class Lifecycle {
 
   async #stop(): Promise<void> {
     const { clock } = this.#nodeContext;
-    const { requests, apiServer } = this.#kind;
+    const { serving, requests, apiServer } = this.#kind;
     this.#kind.interrupt();
     if (!this.#isStarted) apiServer.close();
     // `start` reports the error.
@@ -174,7 +163,7 @@ export class Lifecycle {
       await this.#kind.resign();
       // Keep serving until the clients have been told to reconnect elsewhere.
       await apiServer.leave(clock);
-      requests.close();
+      serving.close();
       await requests.drain(clock);
       await this.#kind.depart();
     }
@@ -182,9 +171,21 @@ export class Lifecycle {
   }
 
   #tearDown(): Promise<void> {
-    this.#isLeaving = true;
-    this.#kind.requests.close();
+    this.#kind.serving.leave();
+    this.#kind.serving.close();
     this.#tearDownPromise ??= this.#kind.tearDown();
     return this.#tearDownPromise;
   }
+}
+
+/** Adds advice to startup errors from Raft and Serf, which report only the cause. Preserves their class and code. */
+function withRemedy(error: unknown): unknown {
+  if (error instanceof RaftError && error.code === 'corrupt') {
+    const remedy = 'restore the complete directory, or move it away to start from other nodes or from a backup';
+    return new RaftError('corrupt', `${error.message}; ${remedy}`, { cause: error.cause });
+  }
+  if (!(error instanceof SerfError && error.code === 'io')) return error;
+  const cause = error.cause as NodeJS.ErrnoException | undefined;
+  if (cause?.syscall !== 'listen' && cause?.syscall !== 'bind') return error;
+  return new SerfError('io', `${error.message}; use a local address, and a port of 1024 or higher`, { cause });
 }

@@ -1,7 +1,6 @@
 import type { Socket } from 'node:net';
 import { uptime } from 'node:os';
 import { alignedClock, formatAddress, parseAddress, timeoutScale } from '#base';
-import type { Availability } from '#protocol/commands';
 import type { RespApi } from '#redis';
 import { type AgentRpc, listenAddresses, Serf, startAgentRpc } from '#serf';
 import { renewalRevisionStep } from '#state';
@@ -62,6 +61,7 @@ export class ServerNode {
   readonly #readiness: ReadinessReporter;
   readonly #isCaughtUp: () => boolean;
   readonly #onFatal: (error: Error) => void;
+  readonly #isEmbedded: boolean;
   #respApi: RespApi | undefined;
   #serfRpc: AgentRpc | undefined;
   /** The background phase of startup, which waits for other nodes. Never rejects. */
@@ -75,6 +75,7 @@ export class ServerNode {
     const { clock, metrics } = nodeContext;
     this.#nodeContext = nodeContext;
     this.#owner = owner;
+    this.#isEmbedded = context.backup?.holdsClients === true;
     this.#onFatal = context.onFatal ?? throwFatal;
     const sharing = new StoreSharing();
     this.member = this.#createMember(context, sharing);
@@ -90,16 +91,17 @@ export class ServerNode {
       const endMs = clock.monotonicMs() - agoMs;
       return causeAmong({ disk: log.appendWait, leader: log.barrierWait }, endMs - ms, endMs);
     };
-    this.#isCaughtUp = createReadinessCheck(group, () => this.lifecycle.isServing && !this.member.isStandby, clock);
+    this.#isCaughtUp = createReadinessCheck(
+      group,
+      () => this.lifecycle.isStarted && !group.serving.isLeaving && !this.member.isStandby,
+      clock,
+    );
     this.diagnostics = this.#createDiagnostics(context);
     this.#readiness = new ReadinessReporter({
       ...nodeContext,
       localNode,
       group,
-      isReady: () => this.diagnostics.isReady,
       isWaitingForBackup: () => (backup?.failover.view().state ?? 'active') !== 'active',
-      isStopping: () => this.lifecycle.isLeaving,
-      whyUnavailable: () => backup?.availability.reason,
     });
     this.watches = this.#createWatches();
     this.apiServer = this.#createApiServer(context, sharing);
@@ -154,13 +156,12 @@ export class ServerNode {
           context.backup?.onWritesLost?.();
         },
       },
-      isReady: () => this.#pollReadiness(),
-      onAvailability: (availability) => this.#onAvailability(availability),
+      isCaughtUp: () => this.#pollReadiness(),
       restart: owner.restart,
       onRestart: (restart) => {
         this.#isReplaced = true;
-        // Only an embedded node tracks outages. Its Redis connections stay open for the replacement.
-        if (this.member.outage) {
+        // An embedded node's Redis connections stay open for the replacement.
+        if (this.#isEmbedded) {
           owner.waitingClients.serveWith(undefined);
           this.#respApi?.keepConnections(owner.waitingClients.keep);
         }
@@ -173,7 +174,7 @@ export class ServerNode {
     const { localNode, group, backup } = this.member;
     const { settings, metrics } = this.#nodeContext;
     return new NodeDiagnostics(this.#nodeContext, context, {
-      isReady: () => group.serving.state === 'serving' && this.#pollReadiness(),
+      serving: group.serving,
       servers: () => group.requests.servers(),
       cluster: () => localNode.log?.cluster,
       report: () => ({
@@ -230,7 +231,6 @@ export class ServerNode {
       loadsOnDemand: context.loadsOnDemand,
       serving: group.serving,
       awaitsDisconnects: () => group.abandonedWrites.isHolding,
-      whyLoading: () => localNode.noClusterAdvice,
       disk: () => (settings.inMemory ? undefined : localNode.log),
       backup,
       forceQuorum: () => member.forceQuorum(),
@@ -238,7 +238,7 @@ export class ServerNode {
       onResp: (resp) => {
         this.#respApi = resp;
         if (application) new ApplicationLink({ ...nodeContext, port: application, sharing, group, resp });
-        if (backup) this.#onAvailability(backup.availability);
+        if (backup) owner.waitingClients.follow(group.serving);
       },
       ...(platform.makePort && { makePort: platform.makePort }),
       ...(settings.ioThreads > 0 && {
@@ -258,6 +258,7 @@ export class ServerNode {
     const { member } = this;
     const { localNode, group, backup } = member;
     return new Lifecycle(nodeContext, {
+      serving: group.serving,
       requests: group.requests,
       apiServer: this.apiServer,
       startUp: () => this.#startUp(),
@@ -282,7 +283,7 @@ export class ServerNode {
         if (this.#sharingMembers) await this.#sharingMembers;
         await tearDown({ localNode, group, apiServer: this.apiServer, security, serfRpc: this.#serfRpc, logger });
         // Free the data explicitly: connections handed to the replacement still reference this node through their port.
-        if (this.#isReplaced && member.outage) group.stateMachine.store.clear();
+        if (this.#isReplaced && this.#isEmbedded) group.stateMachine.store.clear();
       },
     });
   }
@@ -297,23 +298,14 @@ export class ServerNode {
     return this.#isCaughtUp() && (capacity.hasCheckedOptions || !this.#nodeContext.settings.followsOptions);
   }
 
-  /** Passes an availability change on to the serving state, and holds clients while a failover is in progress. */
-  #onAvailability(availability: Availability): void {
-    this.member.outage?.update();
-    this.member.group.serving.setAvailability(availability);
-    if (!this.#respApi) return;
-    if (availability.kind === 'failing-over') this.#owner.waitingClients.hold();
-    else this.#owner.waitingClients.release();
-  }
-
   async #startUp(): Promise<void> {
     const { member, lifecycle } = this;
     await member.open();
     lifecycle.checkStarting();
-    const { settings, clock } = this.#nodeContext;
+    const { settings } = this.#nodeContext;
     member.group.serving.start();
     member.group.abandonedWrites.onDown();
-    member.group.requests.holdUntilOpen(clock, settings.requestTimeoutMs);
+    member.group.serving.expectToOpen(settings.requestTimeoutMs);
     await member.localNode.setAddress(await this.#startListening(), this.apiServer.redisPorts);
     lifecycle.checkStarting();
     this.#readiness.start();
@@ -321,7 +313,7 @@ export class ServerNode {
     // finish.
     if (!member.localNode.expectsOthers && !member.isStandby) return this.#enterCluster();
     this.#enteringCluster = this.#enterCluster().catch((error: Error) => {
-      if (!lifecycle.isLeaving && !this.#isReplaced) this.#onFatal(error);
+      if (!member.group.serving.isLeaving && !this.#isReplaced) this.#onFatal(error);
     });
   }
 
@@ -357,8 +349,8 @@ export class ServerNode {
    */
   async #yieldToOtherCluster(error: SupersededError | AbandonedError): Promise<void> {
     const { settings, clock } = this.#nodeContext;
-    const { requests, stateMachine } = this.member.group;
-    requests.close();
+    const { serving, requests, stateMachine } = this.member.group;
+    serving.close();
     // This may be the only node that knows both clusters. Unless it tells the others, both would keep serving.
     this.#sharingMembers = this.member.localNode.shareMembers();
     if (error instanceof AbandonedError) await this.member.markAbandoned();

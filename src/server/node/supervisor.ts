@@ -4,7 +4,7 @@ import { WaitingClients } from '../api/waiting-clients.ts';
 import type { Restart } from '../backup/policy/failover-state.ts';
 import type { NodeContext } from '../context/node-context.ts';
 import { type ServerContext, throwFatal } from '../context/server-context.ts';
-import { maxOutageMs } from './outage.ts';
+import { maxOutageMs } from '../group/outage.ts';
 import type { Platform } from './platform.ts';
 import { ServerNode } from './server-node.ts';
 
@@ -157,12 +157,13 @@ export class Supervisor {
   }
 
   /** Frees the old node's memory, and reports that service has resumed once the replacement is ready. */
-  async #finishReplacement({ diagnostics, lifecycle, member }: ServerNode, restart: Restart): Promise<void> {
+  async #finishReplacement({ member }: ServerNode, restart: Restart): Promise<void> {
+    const { serving } = member.group;
     const { clock, logger } = this.#nodeContext;
     // The old store is off-heap, so V8 would not collect it before the new store grows.
     this.#platform.freeUnused();
-    while (!diagnostics.isReady && !lifecycle.isLeaving) await pause(clock, readyPollMs);
-    if (lifecycle.isLeaving) return;
+    while (!serving.checkReady() && !serving.isLeaving) await pause(clock, readyPollMs);
+    if (serving.isLeaving) return;
     // Collect again, because the old node's requests and timers may have kept its store alive.
     this.#platform.freeUnused();
     // A new process is serving for the first time, so nothing has resumed.

@@ -43,11 +43,14 @@ function make(situation: Situation) {
       isMember: situation.isMember ?? false,
       hasLeader: situation.hasLeader ?? false,
       quorum: { fault: situation.quorumFault },
+      serving: {
+        checkReady: () => situation.isReady ?? false,
+        get isLeaving() {
+          return situation.isStopping ?? false;
+        },
+      } as never,
     },
-    isReady: () => situation.isReady ?? false,
     isWaitingForBackup: () => situation.isWaitingForBackup ?? false,
-    isStopping: () => situation.isStopping ?? false,
-    whyUnavailable: () => undefined,
     clock,
     logger: {
       ...silentLogger,

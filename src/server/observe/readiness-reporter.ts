@@ -17,15 +17,10 @@ export interface ReadinessReporterOptions {
     readonly log: (Pick<LocalLog, 'cluster'> & Partial<Pick<LocalLog, 'hasHistory'>>) | undefined;
     readonly rpcAddr?: string;
   };
-  readonly group: Pick<Group, 'isMember' | 'hasLeader'> &
+  readonly group: Pick<Group, 'isMember' | 'hasLeader' | 'serving'> &
     Partial<Pick<Group, 'log' | 'health'>> & { readonly quorum: Pick<QuorumWatch, 'fault'> };
-  readonly isReady: () => boolean;
   /** Whether the node is restoring or on standby. The backup logs that, so nothing is reported meanwhile. */
   readonly isWaitingForBackup: () => boolean;
-  /** Whether the node is shutting down, which has its own log lines. */
-  readonly isStopping: () => boolean;
-  /** Why the node may not serve its data, because of the backup. */
-  readonly whyUnavailable: () => string | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -84,9 +79,9 @@ export class ReadinessReporter {
   }
 
   #poll(): void {
-    const { settings, clock, logger, isWaitingForBackup, isStopping } = this.#options;
+    const { settings, clock, logger, isWaitingForBackup, group } = this.#options;
     const nowMs = clock.monotonicMs();
-    const isReady = this.#options.isReady();
+    const isReady = group.serving.checkReady();
     if (isReady || isWaitingForBackup()) {
       if (this.#hasLoggedChange)
         logger.info({ id: settings.id }, `ready again after ${Math.round((nowMs - this.#lastReadyAtMs) / 1_000)} s`);
@@ -96,7 +91,7 @@ export class ReadinessReporter {
       this.#logAfterMs = firstWarningDelayMs;
       return;
     }
-    if (this.#unreadyPolls !== undefined && ++this.#unreadyPolls === minUnreadyPolls && !isStopping()) {
+    if (this.#unreadyPolls !== undefined && ++this.#unreadyPolls === minUnreadyPolls && !group.serving.isLeaving) {
       this.#hasLoggedChange = true;
       logger.warn({ id: settings.id }, `no longer ready: ${this.#whyNoLongerReady()}`);
     }
@@ -109,10 +104,10 @@ export class ReadinessReporter {
   }
 
   #whyNoLongerReady(): string {
-    const { group, whyUnavailable } = this.#options;
+    const { group } = this.#options;
     if (!group.isMember) return 'it was removed from the cluster, and is waiting to be added again';
     if (!group.hasLeader) return `it has no leader; ${this.#describePool()}`;
-    return whyUnavailable() ?? group.health?.node.checkStuck() ?? 'it is loading a snapshot';
+    return group.serving.whyFenced ?? group.health?.node.checkStuck() ?? 'it is loading a snapshot';
   }
 
   /** Describes what this node is waiting for. Returns undefined if it only has to catch up with a leader. */

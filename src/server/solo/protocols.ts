@@ -37,15 +37,17 @@ const throwNoCluster = (): never => {
 export function openSoloApis({ enabled, cache, status, authorize, clock, resp }: SoloApisOptions): Promise<ClientApis> {
   const limits = { ...defaultLimits, maxValueBytes: maxLimits.maxValueBytes };
   const metrics = new RequestMetrics(new SlowLog(slowRequestMs, clock, silentLogger));
-  const handler = new RequestGate(cache, { ...limits, defaultTtlMs: 0 }, (isHit) => metrics.observeRead(isHit));
-  handler.open();
+  const serving = new ServingMonitor({ clock: systemClock });
+  const handler = new RequestGate(serving, cache, { ...limits, defaultTtlMs: 0 }, (isHit) =>
+    metrics.observeRead(isHit),
+  );
   const cluster = randomBytes(8).toString('hex');
   const watches = new WatchService({
     watches: cache.changes.watches,
     cluster: () => cluster,
     waitUntilCaughtUp: async () => {},
     appliedIndex: () => cache.index,
-    serving: new ServingMonitor({ clock: systemClock }),
+    serving,
     onCutOff: () => {},
     clock: systemClock,
   });

@@ -15,7 +15,7 @@ export class Leaders {
   /** Call it periodically, and after each acknowledged write. */
   observe({ id, node, history, isAlone }: Instance): void {
     // The disk of a single instance may be replaced by an older copy.
-    if (isAlone || !history || !node?.group.log.isLeader || node.isStandby || node.group.requests.state !== 'open')
+    if (isAlone || !history || !node?.group.log.isLeader || node.isStandby || node.group.serving.phase !== 'open')
       return;
     const { term, commitIndex, firstIndex } = node.group.log.status();
     const { storage } = node.localNode.openLog;

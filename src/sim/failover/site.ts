@@ -224,7 +224,7 @@ export class Site implements World {
   /** Writes a new key. Never rejects. */
   async write(instance: Instance, bytes = 1): Promise<void> {
     const { node, process, history } = instance;
-    if (node?.group.requests.state !== 'open' || !history || process!.isPaused) return;
+    if (node?.group.serving.phase !== 'open' || !history || process!.isPaused) return;
     const write = { key: `key ${++this.#writes}`, history, sentMs: this.scheduler.nowMs };
     await node.group.requests
       .write({ type: CommandType.set, key: utf8(write.key), value: new Uint8Array(bytes), ttlMs: 0, flags: 0 })

@@ -76,7 +76,7 @@ export class Publishers {
     const disconnected = (): void => {
       for (const { audience } of this.#publishers.values()) audience.delete(node);
       this.#subscribed.delete(node);
-      if (!node.supervisor.node.lifecycle.isLeaving)
+      if (!node.supervisor.node.member.group.serving.isLeaving)
         node.clock.after(10, () => this.#world.watch(this.#subscribe(node)));
     };
     this.#subscribed.add(node);

@@ -59,7 +59,7 @@ function sync(_: Arguments, client: RespClient): RespReply {
   if (copies.has(client)) return noReply;
   if (server.engine)
     throw new RespError('ERR SYNC is not supported with --engine; copy the data from the external server');
-  if (!server.checkReadiness()) throw new RespError('LOADING dcache is starting: the node has no data to copy yet');
+  if (server.serving.isLoading) throw new RespError('LOADING dcache is starting: the node has no data to copy yet');
   if (client.transaction) throw new RespError('ERR Command not allowed inside a transaction');
   if (copies.size >= maxCopies)
     throw new RespError(`ERR this node is already sending ${maxCopies} copies; use another node, or try again later`);

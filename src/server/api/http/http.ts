@@ -103,7 +103,6 @@ export class HttpApi {
   /** The connections that `node:http` serves. */
   readonly #nodeHttpSockets = new Set<Socket>();
   #openCount = 0;
-  #isLeaving = false;
 
   constructor(options: HttpApiOptions) {
     this.#options = options;
@@ -171,7 +170,6 @@ export class HttpApi {
 
   /** Makes clients reconnect to other nodes, by closing each connection after its response. */
   leave(): void {
-    this.#isLeaving = true;
     this.#fastPath.leave();
   }
 
@@ -259,7 +257,7 @@ export class HttpApi {
     // During shutdown, close only after the newest request, so that every pipelined request gets a response.
     const decideClose = (hasCloseHeader: boolean, isDismissed: boolean): boolean => {
       connection.hasSentClose ||= hasCloseHeader;
-      connection.isClosing ||= (this.#isLeaving || isDismissed) && connection.newest === response;
+      connection.isClosing ||= (this.#fastPath.isLeaving || isDismissed) && connection.newest === response;
       return connection.isClosing;
     };
     const heldMs = mayWrite ? this.#heldMs.get(socket) : 0;

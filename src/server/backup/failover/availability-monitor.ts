@@ -10,30 +10,22 @@ const pollIntervalMs = 50;
 type Context = Pick<BackupContext, 'group' | 'lease' | 'tasks' | 'changes' | 'clock' | 'timing'>;
 
 /**
- * Tracks whether this node can serve clients, and suspends or holds requests while it cannot. This depends on the
- * writer lease: the period during which no other cluster can take over the backup.
+ * Tells the serving monitor whether the backup lets this node serve clients. This depends on the writer lease:
+ * the period during which no other cluster can take over the backup.
  */
 export class AvailabilityMonitor {
-  current: Availability = { kind: 'normal' };
   readonly #context: Context;
   readonly #access: StoreAccess;
   readonly #compute: (lease: LeaseState) => Availability;
-  readonly #onChange: (availability: Availability) => void;
   /** The state of this node's own writer lease at the last update. Always `valid` on a follower. */
   #localLeaseState: LeaseState = 'valid';
   #cancelTimer: (() => void) | undefined;
 
-  /** `compute` derives the availability from the state of the leader's lease. `onChange` receives each new result. */
-  constructor(
-    context: Context,
-    access: StoreAccess,
-    compute: (lease: LeaseState) => Availability,
-    onChange: (availability: Availability) => void,
-  ) {
+  /** `compute` derives the availability from the state of the leader's lease. */
+  constructor(context: Context, access: StoreAccess, compute: (lease: LeaseState) => Availability) {
     this.#context = context;
     this.#access = access;
     this.#compute = compute;
-    this.#onChange = onChange;
   }
 
   start(): void {
@@ -57,7 +49,7 @@ export class AvailabilityMonitor {
     if (this.#localLeaseState === 'valid' && this.#context.lease.checkExpired()) this.#update();
   }
 
-  /** Recomputes the availability, applies it to reads and requests, and reports any change. */
+  /** Recomputes the availability, and limits reads under the read lease. */
   #update(): void {
     const { group, lease, tasks, clock } = this.#context;
     this.#cancelTimer?.();
@@ -76,13 +68,8 @@ export class AvailabilityMonitor {
     const now = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
     const remainingMs = Math.min(lease.checkRemainingMs(), leaderLeaseState === 'valid' ? Number.POSITIVE_INFINITY : 0);
     group.leaseTable.capExpiry({ monotonicMs: now.monotonicMs + remainingMs, wallMs: now.wallMs + remainingMs });
-    // Suspend the group only if the node is unavailable or the lease has expired. A node that is merely not ready yet
-    // may already be the leader, and must run the tasks that followers send.
-    const mustSuspend = next.kind === 'unavailable' || next.reason === reasons.leaseExpired;
-    group.suspend(mustSuspend ? next.reason : undefined);
-    group.requests.hold(leaderLeaseState === 'confirming');
-    if (next.kind === this.current.kind && next.reason === this.current.reason) return;
-    this.current = next;
-    this.#onChange(next);
+    const hasExpired = next.reason === reasons.leaseExpired;
+    const leaseFault = leaderLeaseState === 'confirming' ? 'confirming' : hasExpired ? 'expired' : undefined;
+    group.serving.setAvailability({ ...next, lease: leaseFault });
   }
 }

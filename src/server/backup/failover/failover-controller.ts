@@ -256,7 +256,7 @@ export class FailoverController {
   #recordProgressAndDiscover(): void {
     const { group, localNode, chain } = this.#context;
     const hasLeader = isMemberWithLeader(this.#state) && group.hasLeader;
-    if (hasLeader && group.requests.state === 'open') this.#isNewProcess = false;
+    if (hasLeader && group.serving.phase === 'open') this.#isNewProcess = false;
     if (hasLeader && !group.log.isLeader) this.#context.hosts.isNetworkProven = true;
     // The addresses of a writer that has shut down may belong to other programs by now.
     const { addresses = [], hosts } = chain.head?.isReleased === false ? chain.head : {};
@@ -445,7 +445,7 @@ export class FailoverController {
   /** Replaces this node with an empty one. `isSaved` is true if the backup has all of its writes. */
   #restart(state: Restart['state'], { isSaved }: Pick<Restart, 'isSaved'>): void {
     expectState(this.#state, 'claiming', 'retired');
-    assert(this.#context.group.requests.state !== 'open', 'a node must stop serving before it is replaced');
+    assert(this.#context.group.serving.phase !== 'open', 'a node must stop serving before it is replaced');
     this.#context.tasks.stop();
     const { isNetworkProven } = this.#context.hosts;
     this.#options.onRestart({

@@ -24,7 +24,7 @@ export async function retireNode(
   hasServedClients: boolean,
 ): Promise<boolean> {
   const { group, localNode } = context;
-  group.requests.close(cause === 'failed-over' ? reasons.failingOver : reasons.replaced);
+  group.serving.close(cause === 'failed-over' ? reasons.failingOver : reasons.replaced);
   group.stopTasks();
   if (cause === 'failed-over') return stopForFailover(context);
   if (cause === 'replaced' || cause === 'overtaken') return stopReplaced(context, handover, hasServedClients);

@@ -116,7 +116,7 @@ export class StoreAccess {
    */
   async #checkAsFollower(): Promise<void> {
     const { group, localNode, clock } = this.#context;
-    const shouldTestAccess = group.requests.state === 'open' && this.#hasLeaderLostAccess;
+    const shouldTestAccess = group.serving.phase === 'open' && this.#hasLeaderLostAccess;
     const canLead = shouldTestAccess && (await this.#uploadAndTestAccess().catch(() => false));
     localNode.announce({ storeAccess: canLead ? 'reachable' : undefined, isBackupFailing: false });
     this.#lastCheckAtMs = clock.monotonicMs();

@@ -11,7 +11,13 @@ test('a node serves only if nothing is wrong, and is down unless it is merely st
       for (const stuckReason of [undefined, 'it is behind'])
         for (const hasLeader of [false, true])
           for (const isLeaderOverdue of [false, true]) {
-            const facts: ServingFacts = { phase, availability, stuckReason, hasLeader, isLeaderOverdue };
+            const facts = {
+              phase,
+              availability,
+              whyStuck: () => stuckReason,
+              hasLeader: () => hasLeader,
+              isLeaderOverdue,
+            } as ServingFacts;
             const hasFault = phase === 'closed' || availability.kind !== 'normal' || stuckReason !== undefined;
             const state = servingState(facts);
             assert.equal(state === 'serving', !hasFault && hasLeader && phase === 'open', JSON.stringify(facts));

@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ServingMonitor } from '#protocol/commands';
 import { HandClock, turn } from '#testing';
-import { RequestWait } from './request-wait.ts';
+import { ServingMonitor } from './serving-monitor.ts';
 
 test('a request stops waiting for a leader when the backup makes the node unavailable', async () => {
   const clock = new HandClock();
   const serving = new ServingMonitor({ clock, hasLeader: () => false });
-  const wait = new RequestWait({ serving, clock, requestTimeoutMs: 5_000 });
+  const wait = serving.createRequestWait({ clock, requestTimeoutMs: 5_000 });
   let message = 'waiting';
   wait.beforeRetry(wait.deadlineOf({}, clock.monotonicMs())).catch((error: Error) => {
     message = error.message;

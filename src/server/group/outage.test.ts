@@ -1,23 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Outage } from './outage.ts';
+import { trackOutage } from './outage.ts';
 
 function running() {
   const state = { nowMs: 0, leader: 1 };
-  const group = {
-    log: { leader: () => state.leader },
-    ensureLeaderConnected() {
-      return state.leader !== 0;
-    },
-  };
+  const node = { leader: () => state.leader, isUp: () => state.leader !== 0 };
   const settings = { backupTakeoverMs: 10_000, requestTimeoutMs: 5_000 };
-  const outage = new Outage(group as never, settings as never, { monotonicMs: () => state.nowMs }, () => true);
+  const checkTransient = trackOutage(node, settings as never, { monotonicMs: () => state.nowMs });
   const isTransientAfter = (seconds: number): boolean => {
     for (let left = seconds; left > 0; left--) {
-      outage.update();
+      checkTransient();
       state.nowMs += 1_000;
     }
-    return outage.checkTransient();
+    return checkTransient();
   };
   assert.equal(isTransientAfter(20), false);
   return { state, isTransientAfter };
