@@ -1,4 +1,4 @@
-import { putBytes, utf8 } from '#base';
+import { copyViewed, putBytes, utf8, type ViewedBytes } from '#base';
 
 /*
  * Values for a script. Each begins with its kind. Lengths and counts are u32, numbers are f64, both little-endian:
@@ -56,7 +56,7 @@ export class LuaWriter {
 
   /** Adds values that were encoded earlier. */
   encoded(bytes: Uint8Array): this {
-    this.#ensureCapacity(bytes.length);
+    this.reserve(bytes.length);
     putBytes(this.#buffer, this.#length, bytes);
     this.#length += bytes.length;
     return this;
@@ -64,6 +64,12 @@ export class LuaWriter {
 
   string(value: Uint8Array | string): this {
     return this.#writeBytes(Kind.string, typeof value === 'string' ? utf8(value) : value);
+  }
+
+  /** Writes a range of bytes as a string. */
+  stringAt(source: ViewedBytes, from: number, to: number): void {
+    this.#writeHeader(Kind.string, to - from).reserve(to - from);
+    this.#length = copyViewed(source, from, { bytes: this.#buffer, view: this.#view }, this.#length, to - from);
   }
 
   /** Writes a status reply, which the script sees as `{ ok = text }`. */
@@ -77,7 +83,7 @@ export class LuaWriter {
   }
 
   number(value: number): this {
-    this.#writeKind(Kind.number).#ensureCapacity(numberBytes);
+    this.#writeKind(Kind.number).reserve(numberBytes);
     this.#view.setFloat64(this.#length, value, /* littleEndian */ true);
     this.#length += numberBytes;
     return this;
@@ -103,13 +109,13 @@ export class LuaWriter {
   }
 
   #writeKind(kind: number): this {
-    this.#ensureCapacity(1);
+    this.reserve(1);
     this.#buffer[this.#length++] = kind;
     return this;
   }
 
   #writeHeader(kind: number, count: number): this {
-    this.#ensureCapacity(headerBytes);
+    this.reserve(headerBytes);
     this.#buffer[this.#length] = kind;
     this.#view.setUint32(this.#length + 1, count, /* littleEndian */ true);
     this.#length += headerBytes;
@@ -120,7 +126,8 @@ export class LuaWriter {
     return this.#writeHeader(kind, bytes.length).encoded(bytes);
   }
 
-  #ensureCapacity(bytes: number): void {
+  /** Makes room for `bytes` more bytes. One call before a long list avoids growing the buffer repeatedly. */
+  reserve(bytes: number): void {
     const needed = this.#length + bytes;
     if (needed <= this.#buffer.length) return;
     const larger = new Uint8Array(2 * needed);

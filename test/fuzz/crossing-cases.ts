@@ -78,7 +78,10 @@ function planOf(name: string, usedSizes: readonly number[], random: Random): Omi
     },
   });
   const command = (): Words => {
-    const choice = random.below(10);
+    const choice = random.below(12);
+    // The replies of this list fill output buffers from the pool.
+    if (choice === 10) return ['RPUSH', `${name}:items`, ...some(200, () => ''.padEnd(60, `<${values++}of${name}>`))];
+    if (choice === 11) return ['LRANGE', `${name}:items`, '0', '-1'];
     if (choice === 0) return ['PUBLISH', name, value()];
     if (choice < 3) return ['SET', `${name}:string1`, value()];
     const words = choice < 7 ? (generator.draft(pick(moving)) as Words) : generator.next();

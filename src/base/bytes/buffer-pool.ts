@@ -73,6 +73,14 @@ export function tailOf(bytes: Uint8Array, at: number): Uint8Array {
   return tail;
 }
 
+/** Like `tailOf`, for a view of the first `length` bytes. */
+export function headOf(bytes: Uint8Array, length: number): Uint8Array {
+  if (length === bytes.length) return bytes;
+  const head = bytes.subarray(0, length);
+  if (bytes.length >= minBytes && lentArrays.delete(bytes)) lentArrays.add(head);
+  return head;
+}
+
 /** Splits an array into chunks of at most `maxBytes`. The last chunk takes over ownership, as with `tailOf`. */
 export function* inParts(bytes: Uint8Array, maxBytes: number): Generator<Uint8Array, void> {
   for (let at = 0; at < bytes.length; at += maxBytes)

@@ -1,6 +1,6 @@
 const slabBytes = 65_536;
 /** Larger arrays get their own buffer instead of sharing a slab, which stays alive as long as any of its arrays. */
-const maxSlabArrayBytes = 8_192;
+export const maxSlabArrayBytes = 8_192;
 /** Up to this length, a loop is faster than creating a view of the source. */
 const maxLoopBytes = 48;
 
@@ -58,4 +58,33 @@ export function setBytes(target: Uint8Array, at: number, bytes: Uint8Array): voi
 export function copyBytes(source: Uint8Array, from: number, target: Uint8Array, to: number, length: number): void {
   if (length > maxLoopBytes) setBytes(target, to, source.subarray(from, from + length));
   else for (let i = 0; i < length; i++) target[to + i] = source[from + i]!;
+}
+
+/** An array together with a view of the same range, which can copy eight bytes at a time. */
+export interface ViewedBytes {
+  readonly bytes: Uint8Array;
+  readonly view: DataView;
+}
+
+export function viewed(bytes: Uint8Array): ViewedBytes {
+  return { bytes, view: new DataView(bytes.buffer, bytes.byteOffset, bytes.length) };
+}
+
+/** Up to this length, copying words is faster than a native call. */
+const maxWordLoopBytes = 144;
+
+/** Like `copyBytes`, but about twice as fast. The ranges must not overlap. Returns the position after the copy. */
+export function copyViewed(source: ViewedBytes, from: number, target: ViewedBytes, to: number, length: number): number {
+  if (length < 8) copyBytes(source.bytes, from, target.bytes, to, length);
+  else if (length > maxWordLoopBytes) Buffer.prototype.copy.call(source.bytes, target.bytes, to, from, from + length);
+  else {
+    const sourceView = source.view;
+    const targetView = target.view;
+    const last = length - 8;
+    // Optimized code keeps these numbers in registers.
+    for (let i = 0; i < last; i += 8) targetView.setBigInt64(to + i, sourceView.getBigInt64(from + i, true), true);
+    // The last word may overlap the one before it.
+    targetView.setBigInt64(to + last, sourceView.getBigInt64(from + last, true), true);
+  }
+  return to + length;
 }

@@ -85,6 +85,8 @@ export interface Collection {
   at(rank: number): Item | undefined;
   /** Returns up to `count` items starting at `rank`, moving backwards if `step` is -1. */
   range(rank: number, count: number, step?: 1 | -1): Item[];
+  /** Like `range`, but creates no object for each item. All `count` items must exist, and there must be at least one. */
+  packedRange(rank: number, count: number, step: 1 | -1): readonly Uint8Array[];
   /**
    * Returns one page of a hash, set or sorted set. Start with cursor 0, then pass each page's `next` until it is 0
    * again. An item that exists throughout the scan is returned at least once, regardless of other changes. A page has

@@ -18,3 +18,26 @@ export function formatDouble(value: number): string {
   if (scale >= 0) return scale < 8 ? digits + '0'.repeat(scale) : scientific;
   return scale > -7 ? String(value) : scientific;
 }
+
+/** Counts the decimal digits of a non-negative safe integer. */
+export function digitCount(value: number): number {
+  let count = 1;
+  for (let limit = 10; value >= limit; limit *= 10) count++;
+  return count;
+}
+
+/** Writes a non-negative safe integer as `count` decimal digits, without creating a string. Returns their end. */
+export function writeDigits(bytes: Uint8Array, at: number, count: number, value: number): number {
+  // Only 32-bit integers divide quickly.
+  if (count > 9) {
+    const high = Math.floor(value / 1e9);
+    return writeDigits(bytes, writeDigits(bytes, at, count - 9, high), 9, value - high * 1e9);
+  }
+  let rest = value | 0;
+  for (let i = at + count - 1; i >= at; i--) {
+    const tens = (rest / 10) | 0;
+    bytes[i] = 0x30 + rest - 10 * tens;
+    rest = tens;
+  }
+  return at + count;
+}

@@ -1,5 +1,5 @@
 import { formatDouble, withoutStack } from '#base';
-import { RespDouble, RespMap, RespPairs, type RespReply, RespSet, RespSimple } from '#protocol/commands';
+import { RespDouble, RespItems, RespMap, RespPairs, type RespReply, RespSet, RespSimple } from '#protocol/commands';
 
 /** Describes how a client library decodes replies. */
 export interface ReplyShape {
@@ -22,6 +22,7 @@ export function toClientReply(reply: RespReply, shape: ReplyShape): unknown {
   if (reply === undefined) return null;
   if (typeof reply === 'number') return shape.hasStringNumbers ? String(reply) : reply;
   if (Array.isArray(reply)) return reply.map((item) => toClientReply(item, shape));
+  if (reply instanceof RespItems) return toClientReply(reply.expand(), shape);
   if (reply instanceof RespSet) return toClientReply(reply.items, shape);
   if (reply instanceof RespPairs) return toClientReply(shape.nestsPairs ? reply.pairs : reply.pairs.flat(), shape);
   if (reply instanceof RespMap && !reply.isNested) return toClientMap(reply, shape);

@@ -86,7 +86,8 @@ function parseParameters(route: string, query: string, names: readonly string[])
   const parameters: ValuesByName = {};
   for (const part of query.split('&')) {
     if (part === '') continue;
-    const [name = '', ...rest] = part.split('=');
+    const equalsAt = part.indexOf('=');
+    const name = equalsAt === -1 ? part : part.slice(0, equalsAt);
     if (!names.includes(name))
       throw new DcacheError(
         'bad-argument',
@@ -97,7 +98,7 @@ function parseParameters(route: string, query: string, names: readonly string[])
     if (values.length > 0 && name !== 'key')
       throw new DcacheError('bad-argument', `the parameter ${name} must not be repeated`);
     // Key listings encode `.` and `..` with a `?key=` prefix (see `encodeKey`), so accept that form too.
-    const text = rest.join('=').replace(/^\?key=/, '');
+    const text = part.slice(name.length + (part.startsWith('=?key=', name.length) ? '=?key='.length : 1));
     values.push(decodeKey(text.replaceAll('+', ' ')));
   }
   return parameters;

@@ -83,3 +83,10 @@ test('incomplete messages are refused', () => {
   for (let length = 0; length < results.length; length++)
     assert.throws(() => decodeJobResults(results.slice(0, length)), BytesError);
 });
+
+test('results keep their bytes when the buffers in which they were encoded are used again', () => {
+  const outcomes = ['a', 'b'].map((letter) => new RespMap(Array(200).fill([letter, letter.repeat(50)])));
+  const result = decodeJobResults(encodeJobResults({ ...head, results: [[0, { outcomes }, 3]] })).results[0]![1];
+  const encode = (reply: RespReply): string => hex(encodeRespReply(reply, 3));
+  assert.deepEqual((result as { outcomes: readonly RespReply[] }).outcomes.map(encode), outcomes.map(encode));
+});

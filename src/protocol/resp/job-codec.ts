@@ -1,4 +1,4 @@
-import { ByteReader, BytesError, ByteWriter } from '#base';
+import { ByteReader, BytesError, ByteWriter, returnBuffer } from '#base';
 import { readChecks, writeChecks } from '../check-codec.ts';
 import type { Check } from '../command.ts';
 import { DcacheError } from '../errors.ts';
@@ -198,7 +198,11 @@ function writeOutcome(writer: ByteWriter, outcome: StepOutcome, version: 2 | 3):
   } else if (outcome instanceof RespError) writer.u8(Tag.error).text(outcome.message);
   else if (outcome instanceof DcacheError) writer.u8(Tag.fault).text(outcome.code).text(outcome.message);
   else if (outcome instanceof RespDouble && outcome.text === undefined) writer.u8(Tag.double).f64(outcome.value);
-  else writer.u8(Tag.encoded).bytes(encodeRespReply(outcome, version));
+  else {
+    const encoded = encodeRespReply(outcome, version);
+    writer.u8(Tag.encoded).bytes(encoded);
+    returnBuffer(encoded);
+  }
 }
 
 /** Identifies the request that encoded results belong to. Throws a `BytesError` if they are malformed. */

@@ -1,11 +1,27 @@
-import { formatDouble, isLent, maxEagerBytes, putBytes, utf8 } from '#base';
 import {
+  copyViewed,
+  digitCount,
+  formatDouble,
+  headOf,
+  isLent,
+  lendBuffer,
+  maxEagerBytes,
+  putBytes,
+  returnBuffer,
+  utf8,
+  type ViewedBytes,
+  viewed,
+  writeDigits,
+} from '#base';
+import {
+  type ElementWriter,
   noReply,
   nullArray,
   RespBigNumber,
   RespDouble,
   RespEncoded,
   RespError,
+  RespItems,
   RespMap,
   RespPairs,
   RespPush,
@@ -24,22 +40,29 @@ import { Kind } from './reply-kind.ts';
  * back to the pool once they are sent.
  */
 const largeBytes = 16_384;
-/** Once a buffer reaches this size, a new one is started instead of growing it. */
-const partBytes = 65_536;
+/**
+ * Once a buffer reaches this size, a new one is started instead of growing it. The pool would count larger buffers as
+ * transfers of large values, for which the node lets its heap grow further.
+ */
+const partBytes = 32_768;
 const noBuffer: Uint8Array = Buffer.alloc(0);
 
 const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
 const space = 0x20;
 const digitZero = 0x30;
+/** The longest header of a number or string: the type byte, 16 digits and CRLF. */
+const maxHeaderBytes = 19;
 
 /** Encodes replies in order. Small replies are coalesced, so that an event loop turn needs only one write. */
-export class RespReplyWriter {
+export class RespReplyWriter implements ElementWriter {
   version: RespVersion = 2;
   /** Finished output that precedes `#buffer`. */
   #parts: Uint8Array[] | undefined;
   #partsBytes = 0;
   #buffer = noBuffer;
+  /** `#buffer` with a view. Created on demand. */
+  #viewed: ViewedBytes | undefined;
   #at = 0;
   /** The next buffer's initial size, based on the previous output. A connection's replies are often similar in size. */
   #expectedBytes = 0;
@@ -66,8 +89,9 @@ export class RespReplyWriter {
   }
 
   /** Starts a compound reply of `count` items. Call `writeItem` for each item afterwards. */
-  open(shape: RespShape, count: number): void {
-    if (this.version === 2) this.#writeNumber(Kind.array, shape === 'map' || shape === 'pairs' ? 2 * count : count);
+  open(shape: RespShape | 'flat', count: number): void {
+    const isFlat = shape === 'flat' || (this.version === 2 && (shape === 'map' || shape === 'pairs'));
+    if (isFlat || this.version === 2) this.#writeNumber(Kind.array, isFlat ? 2 * count : count);
     else if (shape === 'map') this.#writeNumber(Kind.map, count);
     else this.#writeNumber(shape === 'set' ? Kind.set : Kind.array, count);
   }
@@ -78,7 +102,28 @@ export class RespReplyWriter {
     else for (const element of elements) this.write(element);
   }
 
-  /** Returns and removes all bytes, in as few parts as possible. */
+  bulk(source: ViewedBytes, from: number, to: number): void {
+    const length = to - from;
+    if (length >= largeBytes) return this.#writeBulk(Kind.bulk, source.bytes.subarray(from, to));
+    const buffer = this.#reserve(maxHeaderBytes + length + 2);
+    this.#viewed ??= viewed(buffer);
+    const at = putNumber(buffer, this.#at, Kind.bulk, length);
+    this.#at = putLineEnd(buffer, copyViewed(source, from, this.#viewed, at, length));
+  }
+
+  double(value: number): void {
+    this.#writeScore(value, /* isBulk */ this.version === 2);
+  }
+
+  doubleText(value: number): void {
+    this.#writeScore(value, /* isBulk */ true);
+  }
+
+  array(count: number): void {
+    this.#writeNumber(Kind.array, count);
+  }
+
+  /** Returns and removes all bytes, in as few parts as possible. The parts may be lent buffers. */
   take(): readonly Uint8Array[] {
     this.#expectedBytes = Math.min(this.#at, largeBytes);
     this.#endPart();
@@ -88,14 +133,21 @@ export class RespReplyWriter {
     return parts;
   }
 
+  /** Like `take`, but returns one array, which belongs to the caller. It may be a lent buffer. */
+  takeWhole(): Uint8Array {
+    const isOwnBuffer = this.#parts === undefined && this.#at > 0;
+    const parts = this.take();
+    return isOwnBuffer ? parts[0]! : Buffer.concat(parts);
+  }
+
   /** Writes the less common reply classes, most of which differ between RESP2 and RESP3. */
   #writeOther(reply: object): void {
     const isResp2 = this.version === 2;
-    if (reply instanceof RespDouble) {
-      const text = reply.text ?? formatDouble(reply.value);
-      if (isResp2) this.#writeNumber(Kind.bulk, text.length);
-      this.#writeLine(isResp2 ? undefined : Kind.double, text);
-    } else if (reply instanceof RespMap && reply.isNested && isResp2) this.write(reply.pairs);
+    if (reply instanceof RespItems) {
+      if (reply.shape !== 'single') this.open(reply.shape, reply.count);
+      reply.writeTo(this, !isResp2);
+    } else if (reply instanceof RespDouble) this.#writeDouble(reply.text ?? formatDouble(reply.value), isResp2);
+    else if (reply instanceof RespMap && reply.isNested && isResp2) this.write(reply.pairs);
     else if (reply instanceof RespMap || reply instanceof RespPairs) {
       const shape = reply instanceof RespMap ? 'map' : 'pairs';
       this.open(shape, reply.pairs.length);
@@ -111,6 +163,22 @@ export class RespReplyWriter {
       if (isResp2) this.write(reply.digits);
       else this.#writeSanitizedLine(Kind.bigNumber, reply.digits);
     }
+  }
+
+  #writeScore(value: number, isBulk: boolean): void {
+    // Most scores are counts or timestamps, which need no string.
+    if (!(value > 0 && Number.isSafeInteger(value))) return this.#writeDouble(formatDouble(value), isBulk);
+    const count = digitCount(value);
+    const buffer = this.#reserve(2 * maxHeaderBytes);
+    let at = this.#at;
+    if (isBulk) at = putNumber(buffer, at, Kind.bulk, count);
+    else buffer[at++] = Kind.double;
+    this.#at = putLineEnd(buffer, writeDigits(buffer, at, count, value));
+  }
+
+  #writeDouble(text: string, isBulk: boolean): void {
+    if (isBulk) this.#writeNumber(Kind.bulk, text.length);
+    this.#writeLine(isBulk ? undefined : Kind.double, text);
   }
 
   #writeItems(kind: number, items: readonly RespReply[]): void {
@@ -143,19 +211,8 @@ export class RespReplyWriter {
   /** Writes the type byte, a number and CRLF. Non-negative 32-bit integers are formatted without creating a string. */
   #writeNumber(kind: number, value: number): void {
     if (value < 0 || (value | 0) !== value) return this.#writeLine(kind, String(value));
-    let digitCount = 1;
-    for (let rest = value; rest >= 10; rest = (rest / 10) | 0) digitCount++;
-    const buffer = this.#reserve(digitCount + 3);
-    const start = this.#at;
-    buffer[start] = kind;
-    let unwritten = value;
-    for (let at = start + digitCount; at > start; at--) {
-      buffer[at] = digitZero + (unwritten % 10);
-      unwritten = (unwritten / 10) | 0;
-    }
-    buffer[start + digitCount + 1] = carriageReturn;
-    buffer[start + digitCount + 2] = lineFeed;
-    this.#at = start + digitCount + 3;
+    const buffer = this.#reserve(digitCount(value) + 3);
+    this.#at = putNumber(buffer, this.#at, kind, value);
   }
 
   /** Writes a line of Latin-1 text, after the type byte `kind` if there is one. */
@@ -192,17 +249,21 @@ export class RespReplyWriter {
   #grow(bytes: number): Uint8Array {
     const doubledSize = Math.min(2 * this.#buffer.length, partBytes);
     if (this.#buffer.length >= partBytes) this.#endPart();
-    const newBuffer = Buffer.allocUnsafe(Math.max(this.#at + bytes, doubledSize, this.#expectedBytes));
+    const size = Math.max(this.#at + bytes, doubledSize, this.#expectedBytes);
+    // New buffers for all output would cause several full garbage collections per second.
+    const newBuffer = size > maxEagerBytes ? lendBuffer(size) : Buffer.allocUnsafe(size);
     if (this.#at > 0) newBuffer.set(this.#buffer.subarray(0, this.#at));
+    if (this.#buffer.length > maxEagerBytes) returnBuffer(this.#buffer);
     this.#buffer = newBuffer;
+    this.#viewed = undefined;
     return newBuffer;
   }
 
   /** Moves the contents of `#buffer` to the finished output. */
   #endPart(): void {
-    const buffer = this.#buffer;
-    if (this.#at > 0) this.#addPart(this.#at === buffer.length ? buffer : buffer.subarray(0, this.#at));
+    if (this.#at > 0) this.#addPart(headOf(this.#buffer, this.#at));
     this.#buffer = noBuffer;
+    this.#viewed = undefined;
     this.#at = 0;
   }
 
@@ -213,10 +274,26 @@ export class RespReplyWriter {
   }
 }
 
-/** Encodes one reply. */
+/** Writes the type byte, a non-negative 32-bit integer and CRLF. Returns the position after them. */
+function putNumber(buffer: Uint8Array, at: number, kind: number, value: number): number {
+  buffer[at] = kind;
+  if (value >= 100) return putLineEnd(buffer, writeDigits(buffer, at + 1, digitCount(value), value));
+  const tens = (value / 10) | 0;
+  if (tens > 0) buffer[++at] = digitZero + tens;
+  buffer[at + 1] = digitZero + value - 10 * tens;
+  return putLineEnd(buffer, at + 2);
+}
+
+function putLineEnd(buffer: Uint8Array, at: number): number {
+  buffer[at] = carriageReturn;
+  buffer[at + 1] = lineFeed;
+  return at + 2;
+}
+
+/** Encodes one reply. The result may be a lent buffer. */
 export function encodeRespReply(reply: RespReply, version: RespVersion): Uint8Array {
   const writer = new RespReplyWriter();
   writer.version = version;
   writer.write(reply);
-  return Buffer.concat(writer.take());
+  return writer.takeWhole();
 }

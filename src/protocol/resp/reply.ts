@@ -1,3 +1,15 @@
+import {
+  type CollectionType,
+  formatDouble,
+  type ItemChunks,
+  type ItemCursor,
+  itemCursor,
+  objectBytes,
+  spend,
+  times,
+  type ViewedBytes,
+} from '#base';
+
 /** A RESP simple string, such as `OK`. Must not contain a line break. */
 export class RespSimple {
   readonly text: string;
@@ -74,6 +86,123 @@ export class RespPush {
 /** The layout of a compound reply. `map` and `pairs` have two elements per item. */
 export type RespShape = 'array' | 'set' | 'map' | 'pairs';
 
+/** Receives the elements of a reply: for a client, for a script, or for an application's thread. */
+export interface ElementWriter {
+  bulk(source: ViewedBytes, from: number, to: number): void;
+  double(value: number): void;
+  /** Writes a number as a string, as RESP2 does for every double. */
+  doubleText(value: number): void;
+  /** Starts an array. Its elements follow. */
+  array(count: number): void;
+}
+
+/**
+ * The layouts of a reply of items. `flat` is an array with two elements per item in both protocol versions. `single`
+ * is one item without an array around it.
+ */
+export type ItemsShape = RespShape | 'flat' | 'single';
+
+/** Writes the reply elements for the selected item: two in a `map`, in `pairs` and in `flat`, and otherwise one. */
+export interface ItemFormat {
+  (item: ItemCursor, writer: ElementWriter): void;
+  /** Counts the item's nested strings, if their number varies. */
+  readonly countNested?: (item: ItemCursor) => number;
+}
+
+/** The growth of an item when it is written: two headers, or a score or stream ID as text. */
+const itemOverheadBytes = 32;
+/** The growth of a nested string when it is written. */
+const nestedOverheadBytes = 8;
+
+/** Items of a collection. They stay packed until the reply is written, so that an item costs no objects. */
+export class RespItems {
+  readonly shape: ItemsShape;
+  readonly format: ItemFormat;
+  readonly type: CollectionType;
+  readonly count: number;
+  readonly chunks: ItemChunks;
+  #bytes = -1;
+
+  constructor(shape: ItemsShape, format: ItemFormat, type: CollectionType, count: number, chunks: ItemChunks) {
+    this.shape = shape;
+    this.format = format;
+    this.type = type;
+    this.count = count;
+    this.chunks = chunks;
+  }
+
+  /** The number of elements in RESP2. */
+  get elementCount(): number {
+    return this.shape === 'map' || this.shape === 'pairs' || this.shape === 'flat' ? 2 * this.count : this.count;
+  }
+
+  /** The approximate size of the reply once it is written. */
+  get bytes(): number {
+    if (this.#bytes >= 0) return this.#bytes;
+    let bytes = this.count * itemOverheadBytes;
+    for (const { length } of this.chunks) bytes += length;
+    const { countNested } = this.format;
+    if (countNested) this.each((item) => (bytes += countNested(item) * nestedOverheadBytes));
+    this.#bytes = bytes;
+    return bytes;
+  }
+
+  each(visit: (item: ItemCursor) => void): void {
+    for (const chunk of this.chunks) itemCursor.each(this.type, chunk, visit, undefined);
+  }
+
+  /** Writes the elements without the reply's header. If `nestsPairs` is set, each item of `pairs` is an array. */
+  writeTo(writer: ElementWriter, nestsPairs: boolean): void {
+    const { format } = this;
+    if (nestsPairs && this.shape === 'pairs')
+      this.each((item) => {
+        writer.array(2);
+        format(item, writer);
+      });
+    else for (const chunk of this.chunks) itemCursor.each(this.type, chunk, format, writer);
+  }
+
+  /** Splits the items into parts of at most `maxCount`, so that they can be written in steps. */
+  *slices(maxCount: number): Generator<RespItems, void> {
+    for (let rest of this.chunks)
+      while (rest.length > 0) {
+        let count = 0;
+        const end = itemCursor.each(this.type, rest, () => count++, undefined, maxCount);
+        yield new RespItems(this.shape, this.format, this.type, count, [rest.subarray(0, end)]);
+        rest = rest.subarray(end);
+      }
+  }
+
+  /** Returns the same reply with an object for each element, and charges the running request for the objects. */
+  expand(): RespReply {
+    const elements: RespReply[] = [];
+    const open = [{ elements, count: Number.POSITIVE_INFINITY }];
+    const add = (element: RespReply): void => {
+      spend(objectBytes);
+      while (open.at(-1)!.elements.length === open.at(-1)!.count) open.pop();
+      open.at(-1)!.elements.push(element);
+    };
+    const writer: ElementWriter = {
+      // Copy what a format has built in its scratch space.
+      bulk: (source, from, to) =>
+        add(source === itemCursor ? source.bytes.subarray(from, to) : source.bytes.slice(from, to)),
+      double: (value) => add(new RespDouble(value)),
+      doubleText: (value) => add(formatDouble(value)),
+      array(count) {
+        const nested: RespReply[] = [];
+        add(nested);
+        open.push({ elements: nested, count });
+      },
+    };
+    this.writeTo(writer, /* nestsPairs */ false);
+    if (this.shape === 'single') return elements[0];
+    if (this.shape === 'array' || this.shape === 'flat') return elements;
+    if (this.shape === 'set') return new RespSet(elements);
+    const pairs = times(this.count, (at) => [elements[2 * at], elements[2 * at + 1]] as const);
+    return this.shape === 'map' ? new RespMap(pairs) : new RespPairs(pairs);
+  }
+}
+
 /** A large reply that has already been encoded incrementally for the client's protocol version. */
 export class RespEncoded {
   readonly parts: readonly Uint8Array[];
@@ -120,6 +249,7 @@ export type RespReply =
   | RespSimple
   | RespError
   | RespDouble
+  | RespItems
   | RespMap
   | RespPairs
   | RespSet

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { CollectionType, item, utf8 } from '#base';
 import { Store } from '#store';
 import { buildListingReply, randomListing } from '../execution/listing.ts';
+import { memberOnly } from './item-replies.ts';
 
 test('random items are different unless the count is negative, and their number is limited', () => {
   const store = new Store({ maxBytes: 1_000_000 });
@@ -12,9 +13,7 @@ test('random items are different unless the count is negative, and their number 
   });
   const { collection } = store.get(utf8('s'))!;
   const pick = (count: number): readonly string[] =>
-    (
-      buildListingReply(randomListing(collection, count, 'array', ({ member }) => [member])) as readonly Uint8Array[]
-    ).map(String);
+    (buildListingReply(randomListing(collection, count, 'array', memberOnly)).expand() as Uint8Array[]).map(String);
   for (const count of [0, 1, 10, 90, 100, 1_000]) {
     const found = pick(count);
     assert.equal(found.length, Math.min(count, 100));

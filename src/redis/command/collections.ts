@@ -2,12 +2,14 @@ import { type Collection, type CollectionType, collectionNames, collectionTypeOf
 import {
   CommandType,
   type Condition,
+  type ItemFormat,
   type ItemRange,
   type ItemsEvent,
   type ItemsOperation,
   ItemsOperationType,
+  type ItemsShape,
   type Reply,
-  type RespReply,
+  RespItems,
   readItems,
   type UpdateCommand,
   UpdateType,
@@ -102,7 +104,13 @@ export function unwrapItems(reply: Reply | undefined, type: CollectionType): rea
   return readItems(checkAccepted(reply).value ?? noBytes, type);
 }
 
-/** Returns the member or the value of each item. */
-export function pluckItems(items: readonly Item[], part: 'member' | 'value'): readonly RespReply[] {
-  return items.map((item) => item[part]);
+/** Returns the items that a pop has removed as a reply. Throws a `RespError` if the write was rejected. */
+export function poppedItems(
+  reply: Reply | undefined,
+  type: CollectionType,
+  shape: ItemsShape,
+  format: ItemFormat,
+): RespItems {
+  const { count = 0, value } = checkAccepted(reply);
+  return new RespItems(shape, format, type, count, value ? [value] : []);
 }

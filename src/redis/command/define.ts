@@ -84,7 +84,7 @@ const allFields: Readonly<Record<Field, 0>> = {
   toCommand: 0,
   divide: 0,
   toReply: 0,
-  removal: 0,
+  isPop: 0,
   fallbackFor: 0,
   replaceCollection: 0,
   runRound: 0,

@@ -1,15 +1,32 @@
-import type { Collection, CollectionType, Item } from '#base';
-import type { RespReply, RespShape, RespVersion } from '#protocol';
+import type { Collection } from '#base';
+import type { ItemFormat, RespReply, RespShape, RespVersion } from '#protocol';
 
-/* Commands use these types to describe large replies, so that the replies can be built incrementally. */
+/* Commands describe their replies with these formats and types, so that large replies can be built incrementally. */
+
+export const memberOnly: ItemFormat = (item, writer) => writer.bulk(item, item.memberAt, item.valueAt);
+export const valueOnly: ItemFormat = (item, writer) => writer.bulk(item, item.valueAt, item.end);
+
+export const memberAndValue: ItemFormat = (item, writer) => {
+  writer.bulk(item, item.memberAt, item.valueAt);
+  writer.bulk(item, item.valueAt, item.end);
+};
+
+export const memberAndScore: ItemFormat = (item, writer) => {
+  writer.bulk(item, item.memberAt, item.valueAt);
+  writer.double(item.score);
+};
+
+/** Returns the shape and format of a sorted set's members, with their scores if `withScores` is set. */
+export function scoredShape(withScores: boolean): readonly [RespShape, ItemFormat] {
+  return withScores ? ['pairs', memberAndScore] : ['array', memberOnly];
+}
 
 /** Describes which items of a collection a reply contains, and how to format them. */
 export interface Listing {
   /** The key's collection, or undefined if the key is missing. */
   readonly collection: Collection | undefined;
   readonly shape: RespShape;
-  /** Converts an item to reply elements. Maps and pair lists have two elements per item. */
-  readonly toElements: (item: Item) => readonly RespReply[];
+  readonly format: ItemFormat;
   /** The rank of the first item. */
   readonly at: number;
   readonly count: number;
@@ -17,11 +34,6 @@ export interface Listing {
   readonly step: 1 | -1;
   /** Maps a reply position to a rank, if the items are not a contiguous range. */
   readonly rankOf?: (position: number) => number;
-}
-
-/** Describes how to format the items that a command removes and returns. */
-export interface Removal extends Pick<Listing, 'shape' | 'toElements'> {
-  readonly type: CollectionType;
 }
 
 /** A computation over several collections. It must give the same result when run on copies of them. */

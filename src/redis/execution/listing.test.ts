@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CollectionType, item, utf8 } from '#base';
+import { CollectionType, item, type KeptCollection, utf8 } from '#base';
 import { encodeRespReply, type RespVersion } from '#protocol/commands';
 import { Store } from '#store';
-import { scoredShape } from '../syntax/scores.ts';
+import { memberOnly, scoredShape } from '../command/item-replies.ts';
 import { buildListingReply, createListing, encodeInSteps, isLargeListing } from './listing.ts';
 
 test('a reply that is encoded in steps has the same bytes, although the collection changes meanwhile', async () => {
@@ -20,9 +20,9 @@ test('a reply that is encoded in steps has the same bytes, although the collecti
     for (const step of [1, -1] as const) {
       const { collection } = store.get(key)!;
       const { size } = collection!;
-      const [shape, toElements] = scoredShape(true);
+      const [shape, format] = scoredShape(true);
       const part = { at: step === 1 ? 5 : size - 6, count: size - 10, step };
-      const listing = createListing(collection, shape, toElements, part);
+      const listing = createListing(collection, shape, format, part);
       assert.ok(isLargeListing(listing));
       const right = encodeRespReply(buildListingReply(listing), version);
       let turns = 0;
@@ -44,15 +44,16 @@ test('the memory of a collection returns if the client has gone', async () => {
   const { collection } = store.get(utf8('s'))!;
   const kept = collection!.keep();
   let isReleased = false;
-  const watched = Object.assign(Object.create(kept), {
-    range: kept.range.bind(kept),
+  const watched = {
+    packedRange: kept.packedRange.bind(kept),
+    type: kept.type,
     release: () => {
       isReleased = true;
       kept.release();
     },
-  });
+  } as KeptCollection;
   const gone = new Error('gone');
-  const listing = createListing(collection, 'set', ({ member }) => [member]);
+  const listing = createListing(collection, 'set', memberOnly);
   await assert.rejects(
     encodeInSteps(listing, watched, 2, () => Promise.reject(gone)),
     gone,

@@ -1,9 +1,9 @@
-import { ByteReader, type Collection, flatten, type Item, type KeptCollection, readItem, spend, times } from '#base';
+import { type Collection, CollectionType, flatten, type KeptCollection, spend, times } from '#base';
 import {
-  type Reply,
+  type ItemFormat,
   RespEncoded,
   RespError,
-  RespMap,
+  RespItems,
   RespPairs,
   type RespReply,
   RespReplyWriter,
@@ -14,7 +14,7 @@ import {
 import { maxReadBytes, randomRanks } from '#state';
 import type { ReadCommand } from '../command/command.ts';
 import type { Definition } from '../command/define.ts';
-import type { Listing, Removal } from '../command/item-replies.ts';
+import type { Listing } from '../command/item-replies.ts';
 import { type Allowance, withTemporaryMemory } from '../node/allowance.ts';
 
 /* Builds the reply for a `Listing`, which is a selection of one collection's items, in one step or in several. */
@@ -30,10 +30,10 @@ const itemOverheadBytes = 16;
 export function createListing(
   collection: Collection | undefined,
   shape: RespShape,
-  toElements: (item: Item) => readonly RespReply[],
+  format: ItemFormat,
   { at = 0, count = collection?.size ?? 0, step = 1 }: Partial<Pick<Listing, 'at' | 'count' | 'step'>> = {},
 ): Listing {
-  return { collection, shape, toElements, at, count: collection ? count : 0, step };
+  return { collection, shape, format, at, count: collection ? count : 0, step };
 }
 
 /** Defines a command that returns items of one collection. */
@@ -57,21 +57,24 @@ export function listingBytes({ collection, count }: Listing): number {
   return collection ? (collection.bytes / collection.size + itemOverheadBytes) * count : 0;
 }
 
-/** Returns `count` items of a listing, starting at position `from`. */
-export function itemsOf({ collection, at, step, rankOf }: Listing, from: number, count: number): readonly Item[] {
-  if (!rankOf) return collection!.range(at + step * from, count, step);
-  return times(count, (i) => collection!.at(rankOf(from + i))!);
+/** Copies `count` items of a listing, starting at position `from`. */
+export function itemsOf(
+  { collection, shape, format, at, step, rankOf }: Listing,
+  from: number,
+  count: number,
+): RespItems {
+  if (!collection || count <= 0) return new RespItems(shape, format, CollectionType.list, 0, []);
+  const chunks = rankOf
+    ? flatten(times(count, (i) => collection.packedRange(rankOf(from + i), 1, 1)))
+    : collection.packedRange(at + step * from, count, step);
+  return new RespItems(shape, format, collection.type, count, chunks);
 }
 
 /** Builds the whole reply in one step. Throws a `RespError` if it has too many random items. */
-export function buildListingReply(listing: Listing): RespReply {
-  const { shape, toElements, count, rankOf } = listing;
-  if (rankOf && count > maxRandomItems)
+export function buildListingReply(listing: Listing): RespItems {
+  if (listing.rankOf && listing.count > maxRandomItems)
     throw new RespError(`ERR transactions and scripts can request at most ${maxRandomItems} random items per command`);
-  const items = count > 0 ? itemsOf(listing, 0, count).map(toElements) : [];
-  if (shape === 'map') return new RespMap(items as [RespReply, RespReply][]);
-  if (shape === 'pairs') return new RespPairs(items as [RespReply, RespReply][]);
-  return shape === 'set' ? new RespSet(flatten(items)) : flatten(items);
+  return itemsOf(listing, 0, listing.count);
 }
 
 /**
@@ -82,26 +85,31 @@ export function randomListing(
   collection: Collection | undefined,
   signedCount: number,
   shape: RespShape,
-  toElements: Listing['toElements'],
+  format: ItemFormat,
 ): Listing {
   const size = collection?.size ?? 0;
-  if (signedCount >= size) return createListing(collection, shape, toElements);
+  if (signedCount >= size) return createListing(collection, shape, format);
   const ranks = signedCount > 0 ? randomRanks(size, signedCount, Math.floor(Math.random() * 2 ** 32)) : undefined;
   const rankOf = (position: number): number => ranks?.[position] ?? Math.floor(Math.random() * size);
-  const listing = { ...createListing(collection, shape, toElements, { count: Math.abs(signedCount) }), rankOf };
+  const listing = { ...createListing(collection, shape, format, { count: Math.abs(signedCount) }), rankOf };
   if (listingBytes(listing) > maxReadBytes)
     throw new RespError(`ERR value is out of range: the reply would exceed ${maxReadBytes} bytes`);
   return listing;
 }
 
-/** Returns the reply elements for `count` items, starting at position `offset`. */
-type NextItems = (offset: number, count: number) => readonly (readonly RespReply[])[];
+/** Writes up to `maxCount` items, starting at position `offset`, and returns their number. */
+type WriteItems = (writer: RespReplyWriter, offset: number, maxCount: number) => number;
+
+function writeItems(writer: RespReplyWriter, items: RespItems): number {
+  items.writeTo(writer, /* nestsPairs */ writer.version === 3);
+  return items.count;
+}
 
 /** Encodes a large reply in steps. `nextTurn` yields to other clients, and rejects if this client has disconnected. */
 async function encode(
   shape: RespShape,
   total: number,
-  next: NextItems,
+  write: WriteItems,
   version: RespVersion,
   nextTurn: () => Promise<void>,
   allowance?: Allowance,
@@ -110,10 +118,12 @@ async function encode(
   writer.version = version;
   writer.open(shape, total);
   const parts: Uint8Array[] = [];
-  for (let offset = 0; offset < total; offset += itemsPerStep) {
+  for (let offset = 0; offset < total; ) {
     if (offset > 0) await nextTurn();
     const step = (): void =>
-      encodeStep(writer, shape, parts, () => next(offset, Math.min(itemsPerStep, total - offset)));
+      encodeStep(writer, parts, () => {
+        offset += write(writer, offset, Math.min(itemsPerStep, total - offset));
+      });
     if (allowance) allowance.run(step);
     else step();
   }
@@ -121,13 +131,8 @@ async function encode(
 }
 
 /** Encodes items into `parts`. Only the encoded bytes remain charged to the request, not the temporary copies. */
-export function encodeStep(
-  writer: RespReplyWriter,
-  shape: RespShape,
-  parts: Uint8Array[],
-  read: () => ReturnType<NextItems>,
-): void {
-  for (const elements of withTemporaryMemory(read)) writer.writeItem(shape, elements);
+export function encodeStep(writer: RespReplyWriter, parts: Uint8Array[], write: () => void): void {
+  withTemporaryMemory(write);
   spend(writer.length);
   for (const part of writer.take()) parts.push(part);
 }
@@ -140,40 +145,32 @@ export async function encodeInSteps(
   nextTurn: () => Promise<void>,
   allowance?: Allowance,
 ): Promise<RespReply> {
-  const { shape, toElements, count } = listing;
+  const { shape, count } = listing;
   const snapshot = { ...listing, collection };
-  const next: NextItems = (offset, maxCount) => itemsOf(snapshot, offset, maxCount).map(toElements);
+  const write: WriteItems = (writer, offset, maxCount) => writeItems(writer, itemsOf(snapshot, offset, maxCount));
   try {
     if (listing.collection?.hidden) {
       // Locate the hidden items in steps, so that the first read does not have to find them all.
       const search = collection.findingHidden();
       while (!withTemporaryMemory(() => search.next().done)) await nextTurn();
     }
-    return await encode(shape, count, next, version, nextTurn, allowance);
+    return await encode(shape, count, write, version, nextTurn, allowance);
   } finally {
     collection.release();
   }
 }
 
-/** Encodes a command's removed items in steps. Returns undefined if there are too few to need steps. */
-export function encodeRemoval(
-  { type, shape, toElements }: Removal,
-  { count = 0, value }: Reply,
-  version: RespVersion,
-  nextTurn: () => Promise<void>,
-): Promise<RespReply> | undefined {
-  if (!value || count <= itemsPerStep) return undefined;
-  const reader = new ByteReader(value);
-  const next: NextItems = (_, maxCount) => times(maxCount, () => toElements(readItem(reader, type)));
-  return encode(shape, count, next, version, nextTurn);
-}
-
-/** Encodes a reply in steps if it is a large set, or an array of pairs or values. Returns any other reply as it is. */
+/** Encodes a reply in steps if it has many items, members, pairs or values. Returns any other reply as it is. */
 export async function encodeIfLarge(
   reply: RespReply,
   version: RespVersion,
   nextTurn: () => Promise<void>,
 ): Promise<RespReply> {
+  if (reply instanceof RespItems && reply.count > itemsPerStep) {
+    const slices = reply.slices(itemsPerStep);
+    const writeSlice: WriteItems = (writer) => writeItems(writer, slices.next().value!);
+    return encode(reply.shape as RespShape, reply.count, writeSlice, version, nextTurn);
+  }
   const isPairs = reply instanceof RespPairs;
   let items: readonly unknown[] = [];
   let shape: RespShape = 'array';
@@ -185,9 +182,10 @@ export async function encodeIfLarge(
     shape = 'set';
   } else if (Array.isArray(reply)) items = reply;
   if (items.length <= itemsPerStep) return reply;
-  const next: NextItems = (offset, count) => {
-    const slice = items.slice(offset, offset + count);
-    return (isPairs ? slice : slice.map((element) => [element])) as readonly (readonly RespReply[])[];
+  const write: WriteItems = (writer, offset, count) => {
+    for (const item of items.slice(offset, offset + count))
+      writer.writeItem(shape, (isPairs ? item : [item]) as readonly RespReply[]);
+    return count;
   };
-  return encode(shape, items.length, next, version, nextTurn);
+  return encode(shape, items.length, write, version, nextTurn);
 }

@@ -3,7 +3,6 @@ import { test } from 'node:test';
 import { type Collection, CollectionType, finish, item, utf8 } from '#base';
 import { encodeRespReply, RespSet } from '#protocol/commands';
 import { Store } from '#store';
-import { pluckItems } from '../command/collections.ts';
 import type { Entries, ReadCommand } from '../command/command.ts';
 import { commands } from '../connection/table.ts';
 import { encodeIfLarge } from './listing.ts';
@@ -52,7 +51,7 @@ test('sets that change meanwhile are combined as they were', async () => {
     const work = {
       collections,
       *toSteps(found: readonly (Collection | undefined)[]) {
-        return new RespSet(pluckItems(yield* combineCollections(found, unweighted(how)), 'member'));
+        return new RespSet((yield* combineCollections(found, unweighted(how))).map(({ member }) => member));
       },
     };
     assert.ok(isLargeCombination(work));

@@ -1,6 +1,7 @@
 import {
   RespEncoded,
   RespError,
+  RespItems,
   RespMap,
   RespPairs,
   RespPush,
@@ -23,7 +24,7 @@ export function replyMemoryBytes(reply: RespReply): number {
   if (reply instanceof RespVerbatim || reply instanceof RespSimple) return reply.text.length + replyOverheadBytes;
   if (reply instanceof RespError) return reply.message.length + replyOverheadBytes;
   if (reply instanceof RespPush || reply instanceof RespSet) return sumOf(reply.items);
-  if (reply instanceof RespEncoded) return reply.bytes + replyOverheadBytes;
+  if (reply instanceof RespItems || reply instanceof RespEncoded) return reply.bytes + replyOverheadBytes;
   if (reply instanceof RespReplies) return sumOf(reply.all);
   // A pair is not a reply of its own, so subtract the overhead that `sumOf` adds for it.
   if (reply instanceof RespMap || reply instanceof RespPairs)

@@ -1,12 +1,14 @@
 import { formatDouble, fromLatin1, utf8 } from '#base';
 import type { LuaConverters, LuaWriter } from '#lua';
 import {
+  type ElementWriter,
   noReply,
   nullArray,
   RespBigNumber,
   RespDouble,
   RespEncoded,
   RespError,
+  RespItems,
   RespMap,
   RespPairs,
   RespPush,
@@ -39,6 +41,7 @@ export function writeReply(writer: LuaWriter, reply: RespReply): void {
   else if (typeof reply === 'number' || typeof reply === 'bigint' || typeof reply === 'boolean')
     writer.number(Number(reply));
   else if (reply === undefined || reply === nullArray || reply === noReply) writer.boolean(false);
+  else if (reply instanceof RespItems) writeItems(writer, reply, /* isTyped */ false);
   else if (reply instanceof RespSimple) writer.status(reply.text);
   else if (reply instanceof RespError) writer.error(reply.message);
   else if (reply instanceof RespDouble) writer.string(reply.text ?? formatDouble(reply.value));
@@ -57,6 +60,7 @@ export function writeReply(writer: LuaWriter, reply: RespReply): void {
 export function writeTypedReply(writer: LuaWriter, reply: RespReply): void {
   const beginTypedTable = (name: string): LuaWriter => writer.table(1).string(name);
   if (reply === undefined || reply === nullArray || reply === noReply) writer.null();
+  else if (reply instanceof RespItems) writeItems(writer, reply, /* isTyped */ true);
   else if (reply instanceof RespDouble) beginTypedTable('double').number(reply.value);
   else if (reply instanceof RespBigNumber) beginTypedTable('big_number').string(reply.digits);
   else if (reply instanceof RespVerbatim)
@@ -73,6 +77,24 @@ export function writeTypedReply(writer: LuaWriter, reply: RespReply): void {
   else if (reply instanceof RespReplies) writeList(writer, reply.all, writeTypedReply);
   else if (Array.isArray(reply)) writeList(writer, reply, writeTypedReply);
   else writeReply(writer, reply);
+}
+
+/** Writes items as `writeReply` or, if `isTyped` is set, as `writeTypedReply` would write their expanded form. */
+function writeItems(writer: LuaWriter, items: RespItems, isTyped: boolean): void {
+  const { shape, count } = items;
+  writer.reserve(items.bytes);
+  if (isTyped && (shape === 'map' || shape === 'set')) writer.table(1).string(shape).table(count);
+  else if (shape !== 'single') writer.list(isTyped && shape === 'pairs' ? count : items.elementCount);
+  const elements: ElementWriter = {
+    bulk(source, from, to) {
+      writer.stringAt(source, from, to);
+      if (isTyped && shape === 'set') writer.boolean(true);
+    },
+    double: (value) => (isTyped ? writer.table(1).string('double').number(value) : writer.string(formatDouble(value))),
+    doubleText: (value) => writer.string(formatDouble(value)),
+    array: (length) => writer.list(length),
+  };
+  items.writeTo(elements, /* nestsPairs */ isTyped);
 }
 
 function writeList(writer: LuaWriter, items: readonly RespReply[], write: typeof writeReply): void {

@@ -1,5 +1,4 @@
-import { type Collection, CollectionType, type Item } from '#base';
-import { RespError, type RespReply } from '#protocol/commands';
+import { RespError } from '#protocol/commands';
 import { cStringOf, keywordOf, requireInteger, syntaxError, textOf } from './arguments.ts';
 import type { Arguments } from './command-spec.ts';
 import { checkPattern, limitedMatcher } from './glob.ts';
@@ -55,23 +54,4 @@ export function parseScanOptions(args: Arguments, from: number, extraOption?: 'T
   }
   const isMatch = pattern && limitedMatcher(pattern, 'use a smaller COUNT or a shorter pattern');
   return { isMatch, count: Math.min(count, maxPageSize), type, omitsValues };
-}
-
-/** Implements HSCAN, SSCAN and ZSCAN. `toReplies` converts an item to reply elements. */
-export function scanItems(
-  args: Arguments,
-  find: (key: Uint8Array) => Collection | undefined,
-  toReplies: (item: Item) => readonly RespReply[],
-): RespReply {
-  const cursor = parseCursor(args[2]!);
-  const collection = find(args[1]!);
-  if (!collection) return ['0', []];
-  const { isMatch, count, omitsValues } = parseScanOptions(
-    args,
-    3,
-    collection.type === CollectionType.hash ? 'NOVALUES' : undefined,
-  );
-  const { items, next } = collection.scan(cursor, count);
-  const matchingItems = isMatch ? items.filter(({ member }) => isMatch(member)) : items;
-  return [String(next), omitsValues ? matchingItems.map(({ member }) => member) : matchingItems.flatMap(toReplies)];
 }

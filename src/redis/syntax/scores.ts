@@ -1,4 +1,4 @@
-import { flatten, formatDouble, type Item } from '#base';
+import type { Item } from '#base';
 import {
   type Bound,
   type ItemRange,
@@ -10,7 +10,6 @@ import {
   RespError,
   RespPairs,
   type RespReply,
-  type RespShape,
 } from '#protocol/commands';
 import { textOf } from './arguments.ts';
 
@@ -60,18 +59,6 @@ export function parseMemberRange(min: Uint8Array, max: Uint8Array): ItemRange {
 
 /** Builds a reply that lists the members, with their scores if `withScores` is set. */
 export function scoredReply(items: readonly Item[], withScores: boolean): RespReply {
-  const [, toElements] = scoredShape(withScores);
-  const elements = items.map(toElements);
-  return withScores ? new RespPairs(elements as [RespReply, RespReply][]) : flatten(elements);
-}
-
-/** Returns the reply shape and item formatter for a list of members, including scores if `withScores` is set. */
-export function scoredShape(withScores: boolean): readonly [RespShape, (item: Item) => readonly RespReply[]] {
-  return withScores
-    ? ['pairs', ({ member, score }) => [member, new RespDouble(score)]]
-    : ['array', ({ member }) => [member]];
-}
-
-export function scoreText({ score }: Item): string {
-  return formatDouble(score);
+  if (!withScores) return items.map(({ member }) => member);
+  return new RespPairs(items.map(({ member, score }) => [member, new RespDouble(score)]));
 }

@@ -1,13 +1,13 @@
-import type { Collection, CollectionType, Item } from '#base';
-import { type ItemsEvent, RespError, type RespReply } from '#protocol/commands';
+import { type Collection, CollectionType, packItems } from '#base';
+import { type ItemFormat, type ItemsEvent, RespError, RespItems, type RespReply } from '#protocol/commands';
 import { collectionFinder, collectionUpdate, findCollection, removeOperation } from '../command/collections.ts';
 import type { Arguments, Entries } from '../command/command.ts';
 import type { Definition } from '../command/define.ts';
-import type { Listing } from '../command/item-replies.ts';
+import { type Listing, memberOnly } from '../command/item-replies.ts';
 import { buildListingReply, randomListing } from '../execution/listing.ts';
 import { keywordOf, requireInteger, syntaxError } from '../syntax/arguments.ts';
 import { parseSignedCount } from '../syntax/pop-arguments.ts';
-import { scanItems } from '../syntax/scan-arguments.ts';
+import { parseCursor, parseScanOptions } from '../syntax/scan-arguments.ts';
 
 /** Defines a command such as HLEN. `itemNoun` is the singular noun used in its summary, such as "field". */
 export function defineSize(name: string, type: CollectionType, itemNoun: string): Definition {
@@ -38,10 +38,34 @@ function selectRandomItems(
     : randomListing(collection, signedCount, 'array', memberOnly);
 }
 
+/** Implements HSCAN, SSCAN and ZSCAN. */
+function scanItems(
+  args: Arguments,
+  find: (key: Uint8Array) => Collection | undefined,
+  pairFormat: ItemFormat | undefined,
+): RespReply {
+  const cursor = parseCursor(args[2]!);
+  const collection = find(args[1]!);
+  if (!collection) return ['0', []];
+  const { type } = collection;
+  const { isMatch, count, omitsValues } = parseScanOptions(
+    args,
+    3,
+    type === CollectionType.hash ? 'NOVALUES' : undefined,
+  );
+  const { items, next } = collection.scan(cursor, count);
+  const matches = isMatch ? items.filter(({ member }) => isMatch(member)) : items;
+  const format = omitsValues ? undefined : pairFormat;
+  return [
+    String(next),
+    new RespItems(format ? 'flat' : 'array', format ?? memberOnly, type, matches.length, packItems(matches, type)),
+  ];
+}
+
 /** The keyword that makes HRANDFIELD or ZRANDMEMBER return pairs, and the function that builds each pair. */
 interface PairOption {
   readonly keyword: 'WITHVALUES' | 'WITHSCORES';
-  readonly toPair: Listing['toElements'];
+  readonly toPair: ItemFormat;
 }
 
 interface CommonCommandOptions {
@@ -55,19 +79,17 @@ interface CommonCommandOptions {
     readonly scan: string;
     readonly random: string;
   };
-  /** Formats an item for a scan reply. By default, only its member is returned. */
-  readonly toScanElements?: Listing['toElements'];
+  /** Formats an item as a pair for a scan reply. By default, only its member is returned. */
+  readonly scanPair?: ItemFormat;
   readonly pairOption?: PairOption;
 }
-
-const memberOnly = ({ member }: Item): readonly RespReply[] => [member];
 
 /** Defines the four commands that work the same way for hashes, sets and sorted sets. */
 export function defineCommonCommands({
   type,
   itemNoun,
   names,
-  toScanElements = memberOnly,
+  scanPair,
   pairOption,
 }: CommonCommandOptions): readonly Definition[] {
   const find = collectionFinder(type);
@@ -84,7 +106,7 @@ export function defineCommonCommands({
     {
       syntax: `${names.scan} key cursor [MATCH pattern] [COUNT count]${itemNoun === 'field' ? ' [NOVALUES]' : ''}`,
       summary: `Returns the ${itemNoun}s page by page.`,
-      read: (args, entries) => scanItems(args, (key) => find(entries, key), toScanElements),
+      read: (args, entries) => scanItems(args, (key) => find(entries, key), scanPair),
     },
     {
       syntax: `${names.random} key [count${pairOption ? ` [${pairOption.keyword}]` : ''}]`,

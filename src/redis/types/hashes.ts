@@ -1,5 +1,6 @@
 import { CollectionType, type Item, item, times, utf8 } from '#base';
 import {
+  type ItemFormat,
   ok,
   PutRule,
   parseInteger,
@@ -18,7 +19,7 @@ import {
 } from '../command/collections.ts';
 import type { Arguments, Entries, RespCommand } from '../command/command.ts';
 import { type Definition, define } from '../command/define.ts';
-import type { Listing } from '../command/item-replies.ts';
+import { memberAndValue, memberOnly, valueOnly } from '../command/item-replies.ts';
 import { createListing, defineListing } from '../execution/listing.ts';
 import { memberLookup } from '../execution/look-ups.ts';
 import { requireInteger, textOf, throwIfRejected, wrongArity } from '../syntax/arguments.ts';
@@ -28,7 +29,6 @@ import { defineCommonCommands } from './common-commands.ts';
 const { hash } = CollectionType;
 
 const findHash = collectionFinder(hash);
-const withValue: Listing['toElements'] = ({ member, value }) => [member, value];
 
 /** Converts the field and value arguments to items. */
 function parsePairs(args: Arguments): Item[] {
@@ -47,9 +47,9 @@ function defineSetFields(name: string, summary: string, toReply: (count: number)
 }
 
 /** Defines a command that returns all fields, all values, or both. */
-function defineListAll(name: string, summary: string, shape: RespShape, toElements: Listing['toElements']): Definition {
+function defineListAll(name: string, summary: string, shape: RespShape, format: ItemFormat): Definition {
   return defineListing({ syntax: `${name} key`, summary }, ([, key], entries) =>
-    createListing(findHash(entries, key), shape, toElements),
+    createListing(findHash(entries, key), shape, format),
   );
 }
 
@@ -72,8 +72,8 @@ export const hashCommands: readonly RespCommand[] = define('hash', [
     type: hash,
     itemNoun: 'field',
     names: { size: 'hlen', remove: 'hdel', scan: 'hscan', random: 'hrandfield' },
-    toScanElements: withValue,
-    pairOption: { keyword: 'WITHVALUES', toPair: withValue },
+    scanPair: memberAndValue,
+    pairOption: { keyword: 'WITHVALUES', toPair: memberAndValue },
   }),
   defineSetFields('hset', 'Sets fields, and returns how many are new.', (added) => added),
   defineSetFields('hmset', 'Sets several fields.', () => ok),
@@ -96,9 +96,9 @@ export const hashCommands: readonly RespCommand[] = define('hash', [
     summary: 'Returns the values of several fields.',
     ...memberLookup(hash, (found, field) => found?.find(field)?.value),
   },
-  defineListAll('hgetall', 'Returns all fields with their values.', 'map', withValue),
-  defineListAll('hkeys', 'Returns the names of all fields.', 'array', ({ member }) => [member]),
-  defineListAll('hvals', 'Returns the values of all fields.', 'array', ({ value }) => [value]),
+  defineListAll('hgetall', 'Returns all fields with their values.', 'map', memberAndValue),
+  defineListAll('hkeys', 'Returns the names of all fields.', 'array', memberOnly),
+  defineListAll('hvals', 'Returns the values of all fields.', 'array', valueOnly),
   {
     syntax: 'hexists key field',
     flags: 'readonly fast',

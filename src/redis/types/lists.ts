@@ -19,12 +19,13 @@ import {
   collectionFinder,
   collectionUpdate,
   cutOperation,
-  pluckItems,
+  poppedItems,
   unwrapCount,
   unwrapItems,
 } from '../command/collections.ts';
 import type { RespCommand } from '../command/command.ts';
 import { type Definition, define } from '../command/define.ts';
+import { valueOnly } from '../command/item-replies.ts';
 import { createListing, defineListing } from '../execution/listing.ts';
 import { keywordOf, parseCount, syntaxError, wrongArity } from '../syntax/arguments.ts';
 import { parsePopCount, parseSignedCount } from '../syntax/pop-arguments.ts';
@@ -67,11 +68,11 @@ function definePop(name: 'lpop' | 'rpop', summary: string, end: ListEnd): Defini
       return collectionUpdate(args[1]!, list, name, cutOperation(allRanks, { maxCount, isReverse, isReturned: true }));
     },
     toReply: (reply, args) => {
-      const elements = pluckItems(unwrapItems(reply, list), 'value');
-      if (!args[2]) return elements[0];
-      return elements.length === 0 ? nullArray : elements;
+      if (!args[2]) return unwrapItems(reply, list)[0]?.value;
+      const elements = poppedItems(reply, list, 'array', valueOnly);
+      return elements.count === 0 ? nullArray : elements;
     },
-    removal: (args) => (args[2] ? { type: list, shape: 'array', toElements: ({ value }) => [value] } : undefined),
+    isPop: true,
     // A count of 0 needs a read, because the log's reply would not show whether the list exists.
     fallbackFor: (args) =>
       args.length === 3 && parseInteger(args[2]!) === 0n
@@ -135,7 +136,7 @@ export const listCommands: readonly RespCommand[] = define('list', [
       const range = parseRankRange(first!, last!) as Exclude<ItemRange, { readonly by: 'random' }>;
       const collection = findList(entries, key);
       const [from, to] = collection ? ranksOf(collection, range) : [0, 0];
-      return createListing(collection, 'array', ({ value }) => [value], { at: from, count: to - from });
+      return createListing(collection, 'array', valueOnly, { at: from, count: to - from });
     },
   ),
   {

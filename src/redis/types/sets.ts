@@ -5,14 +5,14 @@ import {
   collectionFinder,
   collectionUpdate,
   cutOperation,
-  pluckItems,
+  poppedItems,
   putOperation,
   randomRange,
   unwrapItems,
 } from '../command/collections.ts';
 import type { Arguments, Entries, RespCommand } from '../command/command.ts';
 import { type Definition, define } from '../command/define.ts';
-import type { Combination } from '../command/item-replies.ts';
+import { type Combination, memberOnly } from '../command/item-replies.ts';
 import { createListing, defineListing } from '../execution/listing.ts';
 import { memberLookup } from '../execution/look-ups.ts';
 import {
@@ -41,7 +41,8 @@ function defineSetOperation(
     defineCombination({ syntax: `${name} key ...`, summary }, ([, ...keys], entries) => ({
       collections: neededKeys(setOperation, keys).map((key) => findSet(entries, key)),
       *toSteps(sets) {
-        return new RespSet(pluckItems(yield* combineCollections(sets, unweighted(setOperation)), 'member'));
+        const items = yield* combineCollections(sets, unweighted(setOperation));
+        return new RespSet(items.map(({ member }) => member));
       },
     })),
     {
@@ -105,11 +106,9 @@ export const setCommands: readonly RespCommand[] = define('set', [
       const count = args[2] ? parsePopCount(args[2]) : 1;
       return collectionUpdate(args[1]!, set, 'spop', cutOperation(randomRange(count), { isReturned: true }));
     },
-    toReply: (reply, args) => {
-      const items = unwrapItems(reply, set);
-      return args[2] ? new RespSet(pluckItems(items, 'member')) : items[0]?.member;
-    },
-    removal: (args) => (args[2] ? { type: set, shape: 'set', toElements: ({ member }) => [member] } : undefined),
+    toReply: (reply, args) =>
+      args[2] ? poppedItems(reply, set, 'set', memberOnly) : unwrapItems(reply, set)[0]?.member,
+    isPop: true,
   },
   {
     syntax: 'sismember key member',
@@ -124,7 +123,7 @@ export const setCommands: readonly RespCommand[] = define('set', [
     ...memberLookup(CollectionType.set, (collection, member) => Number(collection?.has(member) ?? false)),
   },
   defineListing({ syntax: 'smembers key', summary: 'Returns all members.' }, ([, key], entries) =>
-    createListing(findSet(entries, key), 'set', ({ member }) => [member]),
+    createListing(findSet(entries, key), 'set', memberOnly),
   ),
   ...defineSetOperation('sinter', 'intersection', 'Returns the intersection of the given sets.'),
   ...defineSetOperation('sunion', 'union', 'Returns the union of the given sets.'),

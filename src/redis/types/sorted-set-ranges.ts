@@ -4,10 +4,10 @@ import { limitRanks, selectedRanks } from '#state';
 import { collectionUpdate, findCollection } from '../command/collections.ts';
 import type { Arguments, Entries } from '../command/command.ts';
 import type { Definition } from '../command/define.ts';
-import type { Listing } from '../command/item-replies.ts';
+import { type Listing, scoredShape } from '../command/item-replies.ts';
 import { createListing, defineListing } from '../execution/listing.ts';
 import { keywordOf, parseCount, syntaxError } from '../syntax/arguments.ts';
-import { parseMemberRange, parseScoreRange, scoredShape } from '../syntax/scores.ts';
+import { parseMemberRange, parseScoreRange } from '../syntax/scores.ts';
 
 const { sortedSet } = CollectionType;
 
@@ -69,11 +69,11 @@ function parseSelection(args: Arguments, boundsAt: number, variant: RangeVariant
 
 function listSelection(entries: Pick<Entries, 'find'>, key: Uint8Array, selection: Selection): Listing {
   const collection = findCollection(entries, key, sortedSet);
-  const [shape, toElements] = scoredShape(selection.withScores);
-  if (!collection) return createListing(collection, shape, toElements);
+  const [shape, format] = scoredShape(selection.withScores);
+  if (!collection) return createListing(collection, shape, format);
   const { offset, maxCount, isReverse } = selection;
   const ranks = limitRanks(selectedRanks(collection, selection), { offset, most: maxCount, isReverse });
-  return createListing(collection, shape, toElements, ranks);
+  return createListing(collection, shape, format, ranks);
 }
 
 function defineRange(name: string, syntax: string, summary: string, variant: RangeVariant): Definition {

@@ -1,5 +1,6 @@
 import { type Collection, CollectionType, type Item, item, times } from '#base';
 import {
+  type ItemFormat,
   type ItemRange,
   type ItemsEvent,
   nullArray,
@@ -15,23 +16,18 @@ import {
   collectionFinder,
   collectionUpdate,
   cutOperation,
+  poppedItems,
   putOperation,
   unwrapCount,
   unwrapItems,
 } from '../command/collections.ts';
 import type { Arguments, RespCommand } from '../command/command.ts';
 import { type Definition, define } from '../command/define.ts';
+import { memberAndScore, memberOnly } from '../command/item-replies.ts';
 import { memberLookup } from '../execution/look-ups.ts';
 import { keywordOf, syntaxError, wrongArity } from '../syntax/arguments.ts';
 import { parsePopCount } from '../syntax/pop-arguments.ts';
-import {
-  parseMemberRange,
-  parseScore,
-  parseScoreRange,
-  scoredReply,
-  scoredShape,
-  scoreText,
-} from '../syntax/scores.ts';
+import { parseMemberRange, parseScore, parseScoreRange } from '../syntax/scores.ts';
 import { defineCommonCommands } from './common-commands.ts';
 import { algebraCommands } from './sorted-set-algebra.ts';
 import { parseRankRange, rangeCommands } from './sorted-set-ranges.ts';
@@ -39,8 +35,12 @@ import { parseRankRange, rangeCommands } from './sorted-set-ranges.ts';
 const { sortedSet } = CollectionType;
 
 const findSortedSet = collectionFinder(sortedSet);
-/** The argument that makes `scoredReply` and `scoredShape` include each member's score. */
-const withScores = true;
+
+/** ZSCAN returns scores as strings, even in RESP3. */
+const memberAndScoreText: ItemFormat = (scored, writer) => {
+  memberOnly(scored, writer);
+  writer.doubleText(scored.score);
+};
 
 const rulesByOption: Readonly<Record<string, number>> = {
   NX: PutRule.absent,
@@ -147,15 +147,8 @@ function definePop(name: ItemsEvent, summary: string, { isReverse }: { isReverse
         cutOperation(allRanks, { maxCount, isReverse, isReturned: true }),
       );
     },
-    toReply: (reply, args) => {
-      const items = unwrapItems(reply, sortedSet);
-      if (args[2]) return scoredReply(items, withScores);
-      return items.flatMap(({ member, score }) => [member, new RespDouble(score)]);
-    },
-    removal: (args) => {
-      const [shape, toElements] = scoredShape(withScores);
-      return args[2] ? { type: sortedSet, shape, toElements } : undefined;
-    },
+    toReply: (reply, args) => poppedItems(reply, sortedSet, args[2] ? 'pairs' : 'flat', memberAndScore),
+    isPop: true,
   };
 }
 
@@ -164,8 +157,8 @@ export const sortedSetCommands: readonly RespCommand[] = define('sorted-set', [
     type: sortedSet,
     itemNoun: 'member',
     names: { size: 'zcard', remove: 'zrem', scan: 'zscan', random: 'zrandmember' },
-    toScanElements: (scoredItem) => [scoredItem.member, scoreText(scoredItem)],
-    pairOption: { keyword: 'WITHSCORES', toPair: scoredShape(withScores)[1] },
+    scanPair: memberAndScoreText,
+    pairOption: { keyword: 'WITHSCORES', toPair: memberAndScore },
   }),
   {
     syntax: 'zadd key [NX | XX] [GT | LT] [CH] [INCR] (score member) ...',

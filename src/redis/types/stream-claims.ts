@@ -7,9 +7,8 @@ import { define } from '../command/define.ts';
 import { keywordOf, requireInteger, syntaxError, textOf } from '../syntax/arguments.ts';
 import type { Stream } from './stream-data.ts';
 import { requireGroup } from './stream-groups.ts';
-import { IdMap, idText, maxStreamId, parseId, parseIdRange, type StreamId } from './stream-ids.ts';
+import { IdMap, idBytesOf, idText, maxStreamId, parseId, parseIdRange, type StreamId } from './stream-ids.ts';
 import type { Group, PendingEntry } from './stream-items.ts';
-import { entryReply } from './streams.ts';
 
 interface ClaimOptions {
   /** The Unix time to record as the last delivery. */
@@ -50,13 +49,14 @@ function claimOne(
   options: ClaimOptions,
   isCreatedByForce = false,
 ): RespReply | undefined {
-  const entry = stream.entry(pending.id);
-  if (!entry) {
+  const { id } = pending;
+  const reply = options.isJustId ? stream.hasEntry(id) && idBytesOf(id) : stream.entryReply(id);
+  if (!reply) {
     stream.removePending(group, pending);
     return undefined;
   }
   stream.putPending(group, afterClaim(pending, consumer, options), isCreatedByForce ? undefined : pending);
-  return options.isJustId ? utf8(idText(pending.id)) : entryReply(entry);
+  return reply;
 }
 
 /** Whether an XCLAIM argument is an option, meaning that it does not start like an ID. */
@@ -108,7 +108,7 @@ function claim(args: Arguments, entries: Entries): RespReply {
   for (const id of ids) {
     const existing = claimsById.get(id) ?? stream.pendingEntry(group, id);
     if (existing && isTooRecent(stream, existing, nowMs - minIdleMs)) continue;
-    const isCreatedByForce = !existing && options.isForced && stream.entry(id) !== undefined;
+    const isCreatedByForce = !existing && options.isForced && stream.hasEntry(id);
     if (!existing && !isCreatedByForce) continue;
     const pending = existing ?? { id, consumer: consumer!, deliveredMs: nowMs, deliveries: 1 };
     const reply = claimOne(stream, group, pending, consumer!, options, isCreatedByForce);

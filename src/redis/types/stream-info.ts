@@ -2,13 +2,13 @@ import { utf8 } from '#base';
 import { RespError, RespMap, type RespReply } from '#protocol/commands';
 import type { Arguments, Entries, RespCommand } from '../command/command.ts';
 import { define } from '../command/define.ts';
+import { buildListingReply } from '../execution/listing.ts';
 import { keywordOf, requireInteger } from '../syntax/arguments.ts';
 import { subcommandUsageError } from '../syntax/subcommands.ts';
 import { Stream } from './stream-data.ts';
 import { entriesReadAt, findPendingEntries, hasGapAfter, missingGroupError } from './stream-groups.ts';
 import { idText, maxStreamId, type StreamId } from './stream-ids.ts';
 import type { Group, PendingEntry } from './stream-items.ts';
-import { entryReply } from './streams.ts';
 
 /** Redis keeps about this many entries in a node of its radix tree. We have no such tree, so we report estimates. */
 const entriesPerNode = 100;
@@ -131,17 +131,17 @@ function runXinfo(args: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): Re
   }
   const summary = describeStream(stream);
   if (isFull) {
-    const streamEntries = stream.entries(0n, maxStreamId, maxCount === 0 ? {} : { maxCount });
+    const streamEntries = stream.list(0n, maxStreamId, { maxCount: maxCount || Number.POSITIVE_INFINITY });
     const groups = stream.groups.map((group) => describeGroup(stream, group, maxCount));
-    return new RespMap([...summary, ['entries', streamEntries.map(entryReply)], ['groups', groups]]);
+    return new RespMap([...summary, ['entries', buildListingReply(streamEntries)], ['groups', groups]]);
   }
   const [first] = stream.entries(0n, maxStreamId, { maxCount: 1 });
   const [lastEntry] = stream.entries(0n, maxStreamId, { maxCount: 1, isReverse: true });
   return new RespMap([
     ...summary,
     ['groups', stream.groupCount],
-    ['first-entry', first && entryReply(first)],
-    ['last-entry', lastEntry && entryReply(lastEntry)],
+    ['first-entry', first && stream.entryReply(first.id)],
+    ['last-entry', lastEntry && stream.entryReply(lastEntry.id)],
   ]);
 }
 

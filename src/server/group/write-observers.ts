@@ -25,10 +25,9 @@ export class WriteObservers {
   }
 
   add({ session, sequence }: SessionStamp, observe: WriteObserver): void {
-    this.#observersBySequence.set(sequence, [
-      ...(this.#observersBySequence.get(sequence) ?? []),
-      { session, observe, onApplied: undefined },
-    ]);
+    const registrations = this.#observersBySequence.get(sequence) ?? [];
+    registrations.push({ session, observe, onApplied: undefined });
+    this.#observersBySequence.set(sequence, registrations);
   }
 
   /** Resolves when this node applies the write, which may never happen. The write must be registered with `add`. */
@@ -38,13 +37,15 @@ export class WriteObservers {
     });
   }
 
-  /** Removes only this observer, because a client's retry may be waiting with the same stamp. */
+  /**
+   * Removes only this observer, because a client's retry may be waiting with the same stamp. Changes the array in
+   * place: an old table of the `Map` keeps it until the next full garbage collection, and would keep the whole batch.
+   */
   delete({ session, sequence }: SessionStamp, observe: WriteObserver): void {
-    const others = this.#observersBySequence
-      .get(sequence)!
-      .filter((entry) => entry.session !== session || entry.observe !== observe);
-    if (others.length > 0) this.#observersBySequence.set(sequence, others);
-    else this.#observersBySequence.delete(sequence);
+    const registrations = this.#observersBySequence.get(sequence)!;
+    const at = registrations.findIndex((entry) => entry.session === session && entry.observe === observe);
+    if (at !== -1) registrations.splice(at, 1);
+    if (registrations.length === 0) this.#observersBySequence.delete(sequence);
   }
 
   #find({ session, sequence }: SessionStamp): Registration | undefined {

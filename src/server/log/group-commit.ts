@@ -122,9 +122,10 @@ export class GroupCommit {
   readonly #computedQueue: ComputedWrite[] = [];
   /**
    * The commands of each proposal that has not resolved or rejected yet, in log order. `context.settled` covers the
-   * entries whose proposal was rejected with an unknown outcome.
+   * entries whose proposal was rejected with an unknown outcome. The old tables of a `Set` would keep finished commands
+   * alive until the next full garbage collection.
    */
-  readonly #pendingEntries = new Set<readonly Command[]>();
+  readonly #pendingEntries: (readonly Command[])[] = [];
   /** Set while a computed write is waiting for `confirm`. No other entry may be appended. Never rejects. */
   #pendingConfirmation: Promise<unknown> | undefined;
   #isScheduled = false;
@@ -232,7 +233,7 @@ export class GroupCommit {
     // While this is blocked, the next flush is scheduled when the last pending entry or the confirmation completes.
     const isBlocked =
       this.#pendingConfirmation !== undefined ||
-      (hasComputed && this.#pendingEntries.size > 0 && this.#context.isLeader());
+      (hasComputed && this.#pendingEntries.length > 0 && this.#context.isLeader());
     const requestCount = this.#computedQueue.reduce((sum, { clients }) => sum + clients(), this.#waiting.length);
     if (!isBlocked && this.#batchDelay.tryDefer(requestCount)) return this.#context.defer(this.#flush);
     this.#isScheduled = false;
@@ -248,7 +249,7 @@ export class GroupCommit {
   #commitComputed(): void {
     for (let remaining = this.#computedQueue.length; remaining > 0; remaining--) {
       const isLeader = this.#context.isLeader();
-      if (isLeader && this.#pendingEntries.size > 0) return;
+      if (isLeader && this.#pendingEntries.length > 0) return;
       const computedWrite = this.#computedQueue.shift()!;
       const { admissions } = computedWrite;
       const fail = (error: unknown): void => {
@@ -297,7 +298,7 @@ export class GroupCommit {
       this.#context.checkAppendable(command);
       // A pending entry could change the keys that the computation read, and most of those keys are not checked again
       // when the command is applied.
-      assert(this.#pendingEntries.size === 0, 'cannot append a computed write while other entries are pending');
+      assert(this.#pendingEntries.length === 0, 'cannot append a computed write while other entries are pending');
       this.#append([command], stampMs, commandBytes(command), data).then(([reply]) => succeed(reply), fail);
       return undefined;
     };
@@ -375,14 +376,14 @@ export class GroupCommit {
   ): Promise<readonly Reply[]> {
     this.#context.beforeEntry(commands);
     const data = encoded ?? this.#encode(commands, stampMs, bytes);
-    this.#pendingEntries.add(commands);
+    this.#pendingEntries.push(commands);
     try {
       const replies = await this.#propose(data, commands);
       if (replies.length === commands.length) return replies;
       throw new DcacheError('internal', `an entry with ${commands.length} commands produced ${replies.length} replies`);
     } finally {
-      this.#pendingEntries.delete(commands);
-      if (this.#pendingEntries.size === 0 && this.#computedQueue.length > 0) this.#schedule();
+      this.#pendingEntries.splice(this.#pendingEntries.indexOf(commands), 1);
+      if (this.#pendingEntries.length === 0 && this.#computedQueue.length > 0) this.#schedule();
     }
   }
 }

@@ -1,4 +1,4 @@
-import { RespEncoded, type RespReply } from '#protocol';
+import { RespEncoded, RespItems, type RespReply } from '#protocol';
 import { commands, ReplyReader, type RespClient, runCommand, toReply, withStoredKeys } from '#server/simulation';
 
 /** Runs one Redis command in the database of the client. Rejects with a `RespError` or a `DcacheError`. */
@@ -11,6 +11,7 @@ export async function ask(client: RespClient, name: string, ...args: readonly st
 /** A reply as its client sees it. The leader encodes those to the clients of other nodes. */
 function decoded(reply: RespReply): RespReply {
   if (Array.isArray(reply)) return reply.map(decoded);
+  if (reply instanceof RespItems) return reply.expand();
   if (!(reply instanceof RespEncoded)) return reply;
   const reader = new ReplyReader();
   reader.push(Buffer.concat(reply.parts));

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
+  ByteReader,
   type Collection,
   type CollectionDraft,
   CollectionType,
@@ -9,6 +10,7 @@ import {
   type Item,
   item,
   noBytes,
+  readItem,
   SeededRandom,
   utf8,
 } from '#base';
@@ -114,6 +116,14 @@ function compare(collection: Collection | undefined, model: ArrayCollection, dra
   const rank = draw.below(size);
   assert.deepEqual(collection.range(rank, 7).map(textOf), all.slice(rank, rank + 7));
   assert.equal(textOf(collection.at(rank)!), all[rank]);
+  const packed = (count: number, step: 1 | -1): readonly string[] =>
+    collection.packedRange(rank, count, step).flatMap((chunk) => {
+      const items: Item[] = [];
+      for (const reader = new ByteReader(chunk); reader.remaining > 0; ) items.push(readItem(reader, type));
+      return items.map(textOf);
+    });
+  assert.deepEqual(packed(size - rank, 1), all.slice(rank));
+  assert.deepEqual(packed(rank + 1, -1), all.slice(0, rank + 1).toReversed());
   if (type === list) {
     for (const element of [draw.value(), collection.at(rank)!.value])
       for (const step of [1, -1] as const)

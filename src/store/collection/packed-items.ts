@@ -6,11 +6,13 @@ import {
   compareBytes,
   copyBytes,
   type Item,
+  type ItemChunks,
   item,
   noBytes,
   type Ranks,
   readItem,
   type Steps,
+  spend,
   writeItem,
 } from '#base';
 import { equalAt } from '../records/record.ts';
@@ -135,6 +137,20 @@ export class PackedItems implements Items {
       items.push(this.#copySelected());
     }
     return step === 1 ? items : items.reverse();
+  }
+
+  packedRange(rank: number, count: number, step: 1 | -1): ItemChunks {
+    const first = step === 1 ? rank : rank - count + 1;
+    const start = this.#offsetOfRank(first);
+    const end = this.#offsetOfRank(first + count);
+    spend(end - start);
+    if (step === 1) return [copyOf(this.#bytes, start, end)];
+    const packed = allocate(end - start);
+    for (let at = start, next = 0; at < end; at = next) {
+      next = this.#skip(at);
+      copyBytes(this.#bytes, at, packed, end - next, next - at);
+    }
+    return [packed];
   }
 
   each(visit: (item: Item) => void): void {

@@ -264,14 +264,14 @@ export class PageMemory implements SegmentOwner {
     return next;
   }
 
-  /** Copies a long value into `value`, which must have the same length, and returns that array. */
-  readLong(id: number, value: Uint8Array): Uint8Array {
-    const { length } = value;
-    const bytesPerPage = PAGE_BYTES - PAGE_HEADER_BYTES;
-    for (let start = 0; start < length; start += bytesPerPage) {
-      const at = this.offsetOf(id) + PAGE_HEADER_BYTES;
-      value.set(this.bytes[this.segmentOf(id)]!.subarray(at, at + Math.min(bytesPerPage, length - start)), start);
-      id = this.#nextOf(id);
+  /** Fills `value` from a long value, and returns that array. `skippedBytes` must lie within the first page. */
+  readLong(id: number, value: Uint8Array, skippedBytes = 0): Uint8Array {
+    for (let start = 0; start < value.length; id = this.#nextOf(id)) {
+      const from = PAGE_HEADER_BYTES + (start === 0 ? skippedBytes : 0);
+      const at = this.offsetOf(id) + from;
+      const length = Math.min(PAGE_BYTES - from, value.length - start);
+      value.set(this.bytes[this.segmentOf(id)]!.subarray(at, at + length), start);
+      start += length;
     }
     return value;
   }

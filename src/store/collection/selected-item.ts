@@ -1,4 +1,4 @@
-import { CollectionType, type Item, noBytes } from '#base';
+import { CollectionType, copyViewed, type Item, type ItemPacker, noBytes } from '#base';
 import { allocateUnfilled, borrowScratch, copyOf, createMeteredItem } from './item-copy.ts';
 import { MAX_MEMBER_BYTES } from './member-key.ts';
 import { readScore, SCORE_REST_BYTES, scoreOf } from './score-key.ts';
@@ -26,6 +26,22 @@ export function readOrderedItem(tree: Tree, type: CollectionType): Item {
     default:
       return readMemberItem(tree, type);
   }
+}
+
+/** Like `readOrderedItem`, but adds the item to `packer`. */
+export function packOrderedItem(tree: Tree, type: CollectionType, packer: ItemPacker): void {
+  const isSortedSet = type === CollectionType.sortedSet;
+  const keyBytes = isSortedSet ? tree.keyBytes - SCORE_REST_BYTES : tree.keyBytes;
+  // A long member is stored in front of the value.
+  const isLongMember = keyBytes > MAX_MEMBER_BYTES;
+  const memberBytes = isLongMember ? tree.firstWordOfValue : keyBytes;
+  const valueBytes = tree.wholeValueBytes - (isLongMember ? LENGTH_BYTES + memberBytes : 0);
+  const at = packer.add(memberBytes, valueBytes, isSortedSet ? scoreOf(tree.head, tree.bytes, tree.keyAt) : 0);
+  const { target } = packer;
+  if (isLongMember) tree.copyValue(LENGTH_BYTES, target.bytes, at);
+  else if (tree.isLong) tree.copyValue(0, target.bytes, copyViewed(tree, tree.keyAt, target, at, memberBytes));
+  // A page stores the value directly after the member.
+  else copyViewed(tree, tree.valueAt - memberBytes, target, at, memberBytes + valueBytes);
 }
 
 /** Reads the selected item from the tree keyed by member. Pass `knownMember`, if available, to avoid a copy. */

@@ -4,8 +4,10 @@ import {
   type CollectionDraft,
   CollectionType,
   type Item,
+  type ItemChunks,
   item,
   type KeptCollection,
+  packItems,
   type Ranks,
   type Steps,
 } from '#base';
@@ -199,6 +201,13 @@ export class StoredCollection implements CollectionDraft, KeptCollection {
     return this.#expiredFields
       ? this.#expiredFields.liveRange(rank, count, step)
       : this.#items.range(rank, count, step);
+  }
+
+  packedRange(rank: number, count: number, step: 1 | -1): ItemChunks {
+    this.#checkRange(step === 1 ? rank : rank - count + 1, count);
+    return this.#expiredFields
+      ? packItems(this.range(rank, count, step), this.type)
+      : this.#items.packedRange(rank, count, step);
   }
 
   scan(cursor: number, count: number): { readonly items: readonly Item[]; readonly next: number } {

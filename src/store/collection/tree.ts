@@ -141,6 +141,23 @@ export class Tree extends PageCursor {
     return true;
   }
 
+  /** The length of the selected value, even if it is long. */
+  get wholeValueBytes(): number {
+    return this.isLong ? this.readUint32(this.valueAt + LENGTH_OFFSET) : this.valueBytes;
+  }
+
+  /** The first four bytes of the selected value, which must be long, as a big-endian number. */
+  get firstWordOfValue(): number {
+    const id = this.readUint32(this.valueAt);
+    return this.memory.views[this.memory.segmentOf(id)]!.getUint32(this.memory.offsetOf(id) + PAGE_HEADER_BYTES);
+  }
+
+  /** Copies the selected value, which must be long, without its first `skippedBytes` bytes. */
+  copyValue(skippedBytes: number, target: Uint8Array, at: number): void {
+    const part = target.subarray(at, at + this.wholeValueBytes - skippedBytes);
+    this.memory.readLong(this.readUint32(this.valueAt), part, skippedBytes);
+  }
+
   /** Returns a copy of the selected value. `allocate` provides the memory for a long value. */
   value(allocate: (length: number) => Uint8Array = allocateUnfilled): Uint8Array {
     const { bytes, valueAt, valueBytes, isLong } = this;

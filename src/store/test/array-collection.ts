@@ -8,6 +8,7 @@ import {
   item,
   type KeptCollection,
   noBytes,
+  packItems,
   type Ranks,
   type Steps,
 } from '#base';
@@ -65,6 +66,10 @@ export class ArrayCollection implements CollectionDraft, KeptCollection {
     const items: Item[] = [];
     for (; items.length < count && rank >= 0 && rank < this.size; rank += step) items.push(copyOf(this.#items[rank])!);
     return items;
+  }
+
+  packedRange(rank: number, count: number, step: 1 | -1): readonly Uint8Array[] {
+    return packItems(this.range(rank, count, step), this.type);
   }
 
   scan(): { readonly items: readonly Item[]; readonly next: number } {
