@@ -121,9 +121,9 @@ export const serverBugs = [
     name: 'trusts-the-page-cache',
     options: { size: 3, isDurable: true, faults: ['kill', 'kill', 'disk', 'sync-error'] },
     story: 'at start, a node assumes that all data it reads is durable',
-    file: 'raft/disk/segment-store.ts',
+    file: 'raft/disk/segment-file.ts',
     edits: [
-      ['await file.write(bytes.subarray(0, end.position + end.tornBytes), 0);\n      await syncFile(file, path);', ';'],
+      ['await file.write(bytes.subarray(0, end.position + end.tornBytes), 0);\n    await syncFile(file, path);', ';'],
     ],
   },
   {
@@ -142,7 +142,7 @@ export const serverBugs = [
     name: 'cuts-one-frame-more',
     simulation: 'flickers',
     story: 'recovery does not erase a torn frame, so that a part of it remains after the next one',
-    file: 'raft/disk/segment-store.ts',
+    file: 'raft/disk/segment-file.ts',
     edits: [['bytes.fill(0, end.position, end.position + end.tornBytes);', '']],
   },
   {

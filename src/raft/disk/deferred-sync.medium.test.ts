@@ -6,7 +6,7 @@ import { quiet, TestCluster } from '../test/cluster.ts';
 import { SimulatedDisk } from '../test/simulated-disk.ts';
 import { allOf, entriesOf, metadataOf, writeState } from '../test/storage.ts';
 import { DiskStorage } from './disk-storage.ts';
-import { segmentName } from './segment-store.ts';
+import { segmentName } from './segment-file.ts';
 
 const firstSegment = `/log/${segmentName(1)}`;
 

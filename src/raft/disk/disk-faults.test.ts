@@ -8,7 +8,7 @@ import { codeOf } from '../test/cluster.ts';
 import { SimulatedDisk } from '../test/simulated-disk.ts';
 import { allOf, entriesOf, metadataOf, writeState } from '../test/storage.ts';
 import { DiskStorage, type DiskStorageOptions } from './disk-storage.ts';
-import { segmentName } from './segment-store.ts';
+import { segmentName } from './segment-file.ts';
 import { snapshotName } from './snapshot-directory.ts';
 
 const directory = '/log';

@@ -3,7 +3,8 @@ import type { Entry, HardState } from '../core/message.ts';
 import { RaftError } from '../errors.ts';
 import { DeferredSync } from './deferred-sync.ts';
 import { entryRecordOverhead, writeEntryIdRecord, writeEntryRecord, writeHardStateRecord } from './log-record.ts';
-import type { PayloadLocation, Segment, SegmentStore } from './segment-store.ts';
+import type { Segment } from './segment-file.ts';
+import type { PayloadLocation, SegmentStore } from './segment-store.ts';
 
 /** Index and term of an entry. */
 export interface EntryId {

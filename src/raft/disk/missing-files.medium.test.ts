@@ -6,7 +6,7 @@ import { temporaryDirectory } from '#testing';
 import { entriesOf, metadataOf, writeState } from '../test/storage.ts';
 import { DiskStorage } from './disk-storage.ts';
 import { segmentHeaderBytes } from './segment.ts';
-import { segmentName } from './segment-store.ts';
+import { segmentName } from './segment-file.ts';
 
 const folder = temporaryDirectory('raft-missing-');
 

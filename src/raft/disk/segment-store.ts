@@ -1,33 +1,23 @@
-import { assert, type Clock, type Logger, type Random } from '#base';
+import { assert } from '#base';
 import { RaftError } from '../errors.ts';
-import { syncFile } from './durable-file.ts';
-import { isFileLimitError } from './file-reserve.ts';
-import type { DiskFile, FileSystem } from './file-system.ts';
 import { NewestSegment } from './newest-segment.ts';
 import {
-  decodeSegmentHeader,
   encodeCommitFrame,
   encodeSegmentHeader,
   frameBytes,
   frameOverheadBytes,
-  scanFrames,
   segmentHeaderBytes,
 } from './segment.ts';
+import {
+  parseSegmentName,
+  preallocate,
+  recoverSegment,
+  type Segment,
+  type SegmentOptions,
+  segmentName,
+} from './segment-file.ts';
 import { isSnapshotName } from './snapshot-directory.ts';
-
-/** A log file on disk. */
-export interface Segment {
-  readonly sequence: number;
-  readonly path: string;
-  readonly file: DiskFile;
-  readonly size: number;
-  /** A random seed for the checksums of its frame headers. */
-  readonly salt: number;
-  /** The highest index that was written to it. */
-  maxIndex: number;
-  /** Whether it contains durable data, so that earlier segments can be removed. */
-  hasFrame: boolean;
-}
+import { SpaceWait } from './space-wait.ts';
 
 /** Where the payload of a frame begins. */
 export interface PayloadLocation {
@@ -35,27 +25,10 @@ export interface PayloadLocation {
   readonly position: number;
 }
 
-export interface SegmentStoreOptions {
-  readonly fileSystem: FileSystem;
-  readonly directory: string;
-  readonly segmentBytes: number;
-  readonly random: Random;
-  readonly clock: Clock;
-  readonly logger: Logger;
-}
-
 /** A preallocated file for the next segment, with a header and zeros. */
-interface Spare {
-  readonly path: string;
-  readonly file: DiskFile;
-  readonly size: number;
-  readonly salt: number;
-}
+type Spare = Pick<Segment, 'path' | 'file' | 'size' | 'salt'>;
 
-/** Interval between write retries while the disk is full, in milliseconds. */
-const retryMs = 500;
 const removalFailedMessage = 'failed to remove a log segment';
-const zeros = new Uint8Array(1024 * 1024);
 
 /**
  * The files of the log, oldest first. Entries are written to the last one. The next file is created and filled with
@@ -63,7 +36,7 @@ const zeros = new Uint8Array(1024 * 1024);
  * true until there is space, and only a write that needs the next file waits.
  */
 export class SegmentStore {
-  readonly #options: SegmentStoreOptions;
+  readonly #options: SegmentOptions;
   readonly #segments: Segment[] = [];
   /** Records the newest sequence number on disk, so that recovery notices if that segment is lost. */
   readonly #newestMarker: NewestSegment;
@@ -75,23 +48,19 @@ export class SegmentStore {
   #unsyncedFrames = 0;
   #spare: Promise<Spare> | undefined;
   #spareCount = 0;
-  /** Whether a write may wait for disk space. False while the log is opening or closing. */
-  #mayWaitForSpace = false;
-  /** Callbacks that wake the writes waiting for disk space. */
-  readonly #spaceWaiters: Set<() => void> = new Set();
-  /** Number of writes that failed on a full disk and have not succeeded yet. */
-  #blockedWrites = 0;
+  readonly #spaceWait: SpaceWait;
   #removingBytes = 0;
   #lastRemoval: Promise<void> = Promise.resolve();
 
-  constructor(options: SegmentStoreOptions) {
+  constructor(options: SegmentOptions) {
     this.#options = options;
+    this.#spaceWait = new SpaceWait(options);
     this.#newestMarker = new NewestSegment(options.fileSystem, options.directory);
   }
 
   /** Whether a write, usually of the next segment, is waiting for disk space or for a file descriptor. */
   get isFull(): boolean {
-    return this.#blockedWrites > 0;
+    return this.#spaceWait.isBlocked;
   }
 
   /** The total size of all files, including the spare and any files that are being removed. */
@@ -144,15 +113,26 @@ export class SegmentStore {
       if (buffer.length < size) buffer = new Uint8Array(size);
       return buffer.subarray(0, size);
     };
-    for (const sequence of sequences)
-      await this.#recoverSegment(sequence, sequence === sequences.at(-1), reuseBuffer, onFrame);
+    const onOpen = (segment: Segment): void => void this.#segments.push(segment);
+    for (const sequence of sequences) {
+      const end = await recoverSegment(
+        this.#options,
+        sequence,
+        sequence === sequences.at(-1),
+        reuseBuffer,
+        onOpen,
+        onFrame,
+      );
+      this.#position = end.position;
+      this.#frameNumber = end.frameNumber;
+    }
     const [oldest] = this.#segments;
     // Compaction removes a segment only after the next one has a frame. If the oldest segment has no frame, the segment
     // before it must therefore have been lost.
     if (oldest && oldest.sequence > 1 && !oldest.hasFrame) throw this.#missingSegmentError(oldest.sequence - 1);
     if (this.current === undefined) await this.roll(/* payloadBytes */ 0);
     else await this.#newestMarker.advance(this.current.sequence);
-    this.#mayWaitForSpace = true;
+    this.#spaceWait.enable();
     this.#prepareSpare();
   }
 
@@ -192,9 +172,9 @@ export class SegmentStore {
     const unsynced = isDeferred ? this.#unsyncedFrames + 1 : 0;
     const frame = encodeCommitFrame(payload, this.#frameNumber, segment.salt, position, unsynced);
     const complete = (): PayloadLocation => this.#advance(segment, frame.length, maxIndex, isDeferred);
-    if (!isDeferred) return this.#retryUntilSpace(() => segment.file.writeDurably(frame, position)).then(complete);
+    if (!isDeferred) return this.#spaceWait.retry(() => segment.file.writeDurably(frame, position)).then(complete);
     if (segment.file.tryWrite(frame, position)) return complete();
-    return this.#retryUntilSpace(() => segment.file.writeUnsynced(frame, position)).then(complete);
+    return this.#spaceWait.retry(() => segment.file.writeUnsynced(frame, position)).then(complete);
   }
 
   /** Records that a frame of `bytes` bytes was written, and returns the location of its payload. */
@@ -238,7 +218,7 @@ export class SegmentStore {
     this.#position = segmentHeaderBytes;
     this.#frameNumber = 1;
     await this.#newestMarker.advance(sequence);
-    if (this.#mayWaitForSpace) this.#prepareSpare();
+    if (this.#spaceWait.isEnabled) this.#prepareSpare();
   }
 
   /**
@@ -270,8 +250,7 @@ export class SegmentStore {
 
   /** Makes writes fail on a full disk instead of waiting for space. */
   stopWaiting(): void {
-    this.#mayWaitForSpace = false;
-    for (const wake of this.#spaceWaiters) wake();
+    this.#spaceWait.disable();
   }
 
   /** Closes all files and removes the spare. Call only after `stopWaiting`, with no write in progress. */
@@ -281,49 +260,6 @@ export class SegmentStore {
     if (spare !== undefined) await this.#options.fileSystem.remove(spare.path).catch(() => undefined);
     await this.#lastRemoval;
     for (const { file } of this.#segments) await file.close();
-  }
-
-  /** Validates and replays one segment, then syncs it. Only the last segment may have a torn end, which is erased. */
-  async #recoverSegment(
-    sequence: number,
-    isLast: boolean,
-    reuseBuffer: (size: number) => Uint8Array,
-    onFrame: (segment: Segment, payload: Uint8Array, position: number) => void,
-  ): Promise<void> {
-    const { fileSystem, directory } = this.#options;
-    const path = `${directory}/${segmentName(sequence)}`;
-    const file = await fileSystem.open(path, 'write');
-    try {
-      const size = await file.size();
-      const bytes = reuseBuffer(size);
-      await file.read(bytes, 0);
-      const header = decodeSegmentHeader(bytes, path);
-      if (header.sequence !== sequence)
-        throw new RaftError('corrupt', `${path} at offset 16: the header says segment ${header.sequence}`);
-      const segment = { sequence, path, file, size, salt: header.salt, maxIndex: 0, hasFrame: false };
-      this.#segments.push(segment);
-      const end = scanFrames(bytes, header.salt, isLast, path, (payload, position) =>
-        onFrame(segment, payload, position),
-      );
-      // Frames are numbered from 1, and `end.number` is the next number.
-      segment.hasFrame = end.number > 1;
-      this.#position = end.position;
-      this.#frameNumber = end.number;
-      if (end.tornBytes > 0) {
-        this.#options.logger.warn(
-          { path, offset: end.position, bytes: end.tornBytes },
-          'truncated a torn frame at the end of the log',
-        );
-        bytes.fill(0, end.position, end.position + end.tornBytes);
-      }
-      // Rewrite the data before syncing. After a failed sync, the page cache can hold pages that are marked clean but
-      // never reached the disk, and a second sync alone would skip them.
-      if (isLast) await file.write(bytes.subarray(0, end.position + end.tornBytes), 0);
-      await syncFile(file, path);
-    } catch (error) {
-      await file.close();
-      throw error;
-    }
   }
 
   get #nextSequence(): number {
@@ -341,74 +277,6 @@ export class SegmentStore {
     const path = `${directory}/spare-${++this.#spareCount}.tmp`;
     const salt = random.below(2 ** 32);
     const header = encodeSegmentHeader({ sequence: this.#nextSequence, salt, size });
-    return this.#retryUntilSpace(async () => {
-      const file = await fileSystem.open(path, 'create');
-      try {
-        for (let at = 0; at < size; at += zeros.length) await file.write(zeros.subarray(0, size - at), at);
-        await file.write(header, 0);
-        await file.sync();
-        return { path, file, size, salt };
-      } catch (error) {
-        await file.close();
-        await fileSystem.remove(path);
-        throw error;
-      }
-    });
+    return { path, size, salt, file: await this.#spaceWait.retry(() => preallocate(fileSystem, path, header, size)) };
   }
-
-  /**
-   * Repeats `write` while it fails because the disk is full or the process has too many open files. Throws instead
-   * while the log is opening or closing (see `#mayWaitForSpace`).
-   */
-  async #retryUntilSpace<T>(write: () => Promise<T>): Promise<T> {
-    const { logger, directory } = this.#options;
-    let isBlocked = false;
-    try {
-      for (;;) {
-        try {
-          const result = await write();
-          // Log the recovery only once, when the last blocked write succeeds.
-          if (isBlocked && this.#blockedWrites === 1) logger.info({ directory }, 'the log is writable again');
-          return result;
-        } catch (error) {
-          const { code } = error as { code?: string };
-          const isOutOfDescriptors = isFileLimitError(error);
-          const isRetryable = code === 'ENOSPC' || code === 'EDQUOT' || isOutOfDescriptors;
-          if (!isRetryable || !this.#mayWaitForSpace) throw error;
-          if (this.#blockedWrites === 0)
-            logger.error(
-              { directory },
-              isOutOfDescriptors ? 'cannot open a log file: too many open files' : 'the disk is full',
-            );
-          if (!isBlocked) this.#blockedWrites++;
-          isBlocked = true;
-          await this.#waitForRetry();
-        }
-      }
-    } finally {
-      if (isBlocked) this.#blockedWrites--;
-    }
-  }
-
-  async #waitForRetry(): Promise<void> {
-    await new Promise<void>((resolve) => {
-      const wake = (): void => {
-        cancel();
-        this.#spaceWaiters.delete(wake);
-        resolve();
-      };
-      const cancel = this.#options.clock.after(retryMs, wake);
-      this.#spaceWaiters.add(wake);
-    });
-  }
-}
-
-/** Returns a segment's file name, zero-padded so that names sort by sequence number. */
-export function segmentName(sequence: number): string {
-  return `log-${String(sequence).padStart(16, '0')}.wal`;
-}
-
-function parseSegmentName(name: string): number | undefined {
-  const match = /^log-(\d{16})\.wal$/.exec(name);
-  return match === null ? undefined : Number(match[1]);
 }

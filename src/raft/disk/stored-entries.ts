@@ -5,7 +5,8 @@ import { EntryLog, entryWeight } from '../log/entry-log.ts';
 import { EntryLocations } from './entry-places.ts';
 import { type LogRecord, readEntryRecord } from './log-record.ts';
 import type { WrittenEntry } from './log-writer.ts';
-import type { Segment, SegmentStore } from './segment-store.ts';
+import type { Segment } from './segment-file.ts';
+import type { SegmentStore } from './segment-store.ts';
 
 /** Maximum size of one read for entries that are not in memory. */
 const maxReadBytes = 2 * 1024 * 1024;
