@@ -397,7 +397,7 @@ export const failoverBugs = [
     episode: 'isolated voter',
     check: 'lost-watch',
     file: 'redis/connection/moved-connection.ts',
-    edits: [['of watched.values())', 'of [])']],
+    edits: [['of state.watchedKeys)', 'of [])']],
   },
   {
     name: 'moves-to-database-zero',
@@ -405,12 +405,7 @@ export const failoverBugs = [
     episode: 'isolated voter',
     case: { database: '1' },
     file: 'redis/connection/moved-connection.ts',
-    edits: [
-      [
-        'Object.assign(client, { name, libraryName, libraryVersion, database,',
-        'Object.assign(client, { name, libraryName, libraryVersion,',
-      ],
-    ],
+    edits: [['{ ...copied, transaction }', '{ ...copied, transaction, database: 0 }']],
   },
   {
     name: 'moves-to-resp2',
@@ -419,7 +414,7 @@ export const failoverBugs = [
     case: { protocol: '3' },
     check: 'protocol',
     file: 'redis/connection/moved-connection.ts',
-    edits: [['client.writer.version = version;', '']],
+    edits: [['client.writer.version = state.version;', '']],
   },
   {
     name: 'busy-leader-counts-the-dead',

@@ -4,7 +4,7 @@ import {
   type EntryView,
   fromV1GetNearResponse,
   fromV1NearResponse,
-  type NearNews,
+  type NearCacheResponse,
   v1GetNearRequest,
   v1NearRequest,
 } from '#protocol';
@@ -45,14 +45,16 @@ export class NearLease {
     let stopTimer = (): void => {};
     try {
       await leader.duplexStream(cacheServiceV1.near, ending, (send) => {
-        const requests = new LeaseRequests(near, (ask, forgotten) => send(v1NearRequest({ ask, forgotten })));
+        const requests = new LeaseRequests(near, (leaseRequestId, acknowledgedId) =>
+          send(v1NearRequest({ leaseRequestId, acknowledgedId })),
+        );
         stopTimer = this.#clock.every(requestIntervalMs, () => {
           if (!requests.requestLease()) silence.abort(new Error('the server stopped responding'));
         });
         requests.requestLease();
         return (response) => {
           const message = fromV1NearResponse(response);
-          if (message.cache !== 0) this.#cacheId = message.cache;
+          if (message.cacheId !== 0) this.#cacheId = message.cacheId;
           requests.onMessage(message);
         };
       });
@@ -114,19 +116,12 @@ export class LeaseRequests {
    * Handles a message from the leader, which may invalidate keys, grant a requested lease, or assign the cache its ID.
    * IDs that do not apply are 0.
    */
-  onMessage({
-    cache: cacheId,
-    ask: requestId,
-    leaseMs,
-    number: invalidationId,
-    keys,
-    isAll,
-  }: Required<NearNews>): void {
+  onMessage({ cacheId, leaseRequestId, leaseMs, invalidationId, keys, isAll }: Required<NearCacheResponse>): void {
     if (isAll) this.#near.forgetAll();
     for (const key of keys) this.#near.forget(nameOf(key));
     if (invalidationId !== 0) this.#send(0, invalidationId);
-    const sentAt = this.#pending.get(requestId);
-    this.#pending.delete(requestId);
+    const sentAt = this.#pending.get(leaseRequestId);
+    this.#pending.delete(leaseRequestId);
     if (sentAt) this.#near.extend(sentAt, leaseMs);
     // The cache is now registered. A lease of 0 ms lets it store values, but not serve them yet.
     else if (cacheId !== 0) this.#near.extend(this.#near.now(), 0);

@@ -74,7 +74,7 @@ test('the paths and the encoding of dcache.v1 never change', () => {
   assert.equal(cacheServiceV1.scan.requestSerialize(scan).toString('hex'), ['0a016b', '120163', '2001'].join(''));
   const get = v1GetRequest(utf8('k'), ReadLevel.lease);
   assert.equal(cacheServiceV1.get.requestSerialize(get).toString('hex'), '0a016b1002');
-  const near = cacheServiceV1.near.requestSerialize(v1NearRequest({ ask: 3, forgotten: 4 }));
+  const near = cacheServiceV1.near.requestSerialize(v1NearRequest({ leaseRequestId: 3, acknowledgedId: 4 }));
   assert.equal(near.toString('hex'), '08031004');
   const getNear = cacheServiceV1.getNear.requestSerialize(v1GetNearRequest(utf8('k'), 5));
   assert.equal(getNear.toString('hex'), '0a016b1005');

@@ -16,53 +16,60 @@ import { toNumber, v1GetResponse } from './cache.ts';
 import { type EntryView, fromV1GetResponse } from './requests.ts';
 
 /** A message to the leader from a near cache, which is a client's local copy of the entries it has read. */
-export interface NearWord {
+export interface NearCacheRequest {
   /** The lease request's sequence number, which the response echoes. 0 if no lease is requested. */
-  readonly ask: number;
+  readonly leaseRequestId: number;
   /** The sequence number of the last invalidation that the cache has processed. */
-  readonly forgotten: number;
+  readonly acknowledgedId: number;
 }
 
 /** A message from the leader to a near cache. */
-export interface NearNews {
+export interface NearCacheResponse {
   /** The cache's ID, to be passed to `GetNear`. Set in the first message, and 0 afterwards. */
-  readonly cache?: number;
+  readonly cacheId?: number;
   /** The sequence number of the lease request that this message responds to. */
-  readonly ask?: number;
+  readonly leaseRequestId?: number;
   /** The lease duration in milliseconds, measured from when the request was sent. */
   readonly leaseMs?: number;
   /** This message's sequence number, if it invalidates keys. */
-  readonly number?: number;
+  readonly invalidationId?: number;
   /** The invalidated keys, which the cache must drop. */
   readonly keys?: readonly Uint8Array[];
   /** Whether the cache must drop all keys. */
   readonly isAll?: boolean;
 }
 
-export function v1NearRequest({ ask, forgotten }: NearWord): NearRequest {
-  return create(NearRequestSchema, { ask: BigInt(ask), forgotten: BigInt(forgotten) });
+export function v1NearRequest({ leaseRequestId, acknowledgedId }: NearCacheRequest): NearRequest {
+  return create(NearRequestSchema, { ask: BigInt(leaseRequestId), forgotten: BigInt(acknowledgedId) });
 }
 
 /** Decodes a near cache's message. Throws a `DcacheError` if a number is out of range. */
-export function fromV1NearRequest({ ask, forgotten }: NearRequest): NearWord {
-  return { ask: toNumber(ask, 'ask'), forgotten: toNumber(forgotten, 'forgotten') };
+export function fromV1NearRequest({ ask, forgotten }: NearRequest): NearCacheRequest {
+  return { leaseRequestId: toNumber(ask, 'ask'), acknowledgedId: toNumber(forgotten, 'forgotten') };
 }
 
-export function v1NearResponse(message: NearNews): NearResponse {
-  const { cache = 0, ask = 0, leaseMs = 0, number = 0, keys = [], isAll = false } = message;
+export function v1NearResponse(message: NearCacheResponse): NearResponse {
+  const { cacheId = 0, leaseRequestId = 0, leaseMs = 0, invalidationId = 0, keys = [], isAll = false } = message;
   return create(NearResponseSchema, {
-    cache: BigInt(cache),
-    ask: BigInt(ask),
+    cache: BigInt(cacheId),
+    ask: BigInt(leaseRequestId),
     leaseMs: Math.floor(leaseMs),
-    number: BigInt(number),
+    number: BigInt(invalidationId),
     keys: [...keys],
     all: isAll,
   });
 }
 
-export function fromV1NearResponse(response: NearResponse): Required<NearNews> {
+export function fromV1NearResponse(response: NearResponse): Required<NearCacheResponse> {
   const { cache, ask, leaseMs, number, keys, all } = response;
-  return { cache: Number(cache), ask: Number(ask), leaseMs, number: Number(number), keys, isAll: all };
+  return {
+    cacheId: Number(cache),
+    leaseRequestId: Number(ask),
+    leaseMs,
+    invalidationId: Number(number),
+    keys,
+    isAll: all,
+  };
 }
 
 export function v1GetNearRequest(key: Uint8Array, cache: number): GetNearRequest {

@@ -63,16 +63,16 @@ test('a near cache gets a lease, may keep an entry, and is told when it changes'
   await wire.send(command('SET', 'k', 'old'));
   const news: ReturnType<typeof fromV1NearResponse>[] = [];
   const ended = duplexCall(callOf(cacheServiceV1.near), (send) => {
-    send(v1NearRequest({ ask: 1, forgotten: 0 }));
+    send(v1NearRequest({ leaseRequestId: 1, acknowledgedId: 0 }));
     return (response) => {
       news.push(fromV1NearResponse(response));
-      send(v1NearRequest({ ask: news.length + 1, forgotten: Number(response.number) }));
+      send(v1NearRequest({ leaseRequestId: news.length + 1, acknowledgedId: Number(response.number) }));
     };
   });
   // The call lasts until its connection is closed.
   ended.catch(() => {});
   await until('it has a lease', () => news.some(({ leaseMs }) => leaseMs > 0));
-  const request = v1GetNearRequest(Buffer.from('k'), news[0]!.cache);
+  const request = v1GetNearRequest(Buffer.from('k'), news[0]!.cacheId);
   const { entry } = await until('it may keep the entry', async () => {
     const response = await unaryCall(callOf(cacheServiceV1.getNear), request);
     return response.keep && response;

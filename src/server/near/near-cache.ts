@@ -1,9 +1,9 @@
 import { type Clock, TextSet } from '#base';
-import type { DcacheError, NearNews, NearWord } from '#protocol';
+import type { DcacheError, NearCacheRequest, NearCacheResponse } from '#protocol';
 
 /** The connection to a client. */
 export interface NearConnection {
-  send(news: NearNews): void;
+  send(response: NearCacheResponse): void;
   /** Closes the connection with this reason. */
   end(error: DcacheError): void;
 }
@@ -19,9 +19,9 @@ export class NearCache {
   readonly #connection: NearConnection;
   readonly #grantLease: () => number;
   readonly #clock: Clock;
-  #lastInvalidationNumber = 0;
-  /** The invalidations that the client has not confirmed yet, oldest first, each with its callback. */
-  readonly #pendingAcks: { readonly number: number; readonly done: () => void }[] = [];
+  #lastInvalidationId = 0;
+  /** The invalidations that the client has not acknowledged yet, oldest first, each with its callback. */
+  readonly #pendingAcks: { readonly invalidationId: number; readonly done: () => void }[] = [];
   #leaseUntilMs = Number.NEGATIVE_INFINITY;
   #isOpen = true;
 
@@ -31,7 +31,7 @@ export class NearCache {
     this.#connection = connection;
     this.#grantLease = grantLease;
     this.#clock = clock;
-    connection.send({ cache: id });
+    connection.send({ cacheId: id });
   }
 
   /** How long the client may still use its cached values, in milliseconds. */
@@ -39,27 +39,25 @@ export class NearCache {
     return Math.max(0, this.#leaseUntilMs - this.#clock.monotonicMs());
   }
 
-  /**
-   * Handles a client message. `forgotten` acknowledges the invalidations up to that number, and a nonzero `ask` is the
-   * ID of a lease request.
-   */
-  receive({ ask, forgotten }: NearWord): void {
-    while (this.#pendingAcks.length > 0 && this.#pendingAcks[0]!.number <= forgotten) this.#pendingAcks.shift()!.done();
-    if (ask === 0 || !this.#isOpen) return;
+  /** Handles a client's acknowledgment of invalidations, and its request for a lease. */
+  receive({ leaseRequestId, acknowledgedId }: NearCacheRequest): void {
+    const pending = this.#pendingAcks;
+    while (pending.length > 0 && pending[0]!.invalidationId <= acknowledgedId) pending.shift()!.done();
+    if (leaseRequestId === 0 || !this.#isOpen) return;
     const leaseMs = this.#grantLease();
     this.#leaseUntilMs = Math.max(this.#leaseUntilMs, this.#clock.monotonicMs() + leaseMs * clockDriftFactor);
-    this.#connection.send({ ask, leaseMs });
+    this.#connection.send({ leaseRequestId, leaseMs });
   }
 
   /**
-   * Tells the client to drop these keys, or all keys. `done` is called when the client confirms this, which may never
+   * Tells the client to drop these keys, or all keys. `done` is called when the client acknowledges this, which may never
    * happen.
    */
   invalidate(keys: readonly Uint8Array[] | 'all', done: () => void): void {
     if (!this.#isOpen) return;
-    const number = ++this.#lastInvalidationNumber;
-    this.#pendingAcks.push({ number, done });
-    this.#connection.send(keys === 'all' ? { number, isAll: true } : { number, keys });
+    const invalidationId = ++this.#lastInvalidationId;
+    this.#pendingAcks.push({ invalidationId, done });
+    this.#connection.send(keys === 'all' ? { invalidationId, isAll: true } : { invalidationId, keys });
   }
 
   /** Stops sending messages. The client may use its cached values until its lease expires. */

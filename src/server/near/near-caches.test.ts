@@ -12,7 +12,7 @@ async function keeping(): Promise<{ readonly leader: Leader; readonly keeper: Ke
   await leader.write('a', '1');
   const keeper = new Keeper(leader);
   await leader.apply();
-  assert.deepEqual(keeper.ask(), { ask: 1, leaseMs: 300 });
+  assert.deepEqual(keeper.ask(), { leaseRequestId: 1, leaseMs: 300 });
   assert.equal(await keeper.read('a'), true);
   return { leader, keeper };
 }
@@ -29,7 +29,7 @@ test('a write is appended to the log when all clients have dropped its key', asy
   assert.equal(await keeper.read('a'), false, 'it is being written');
   await leader.apply();
   await other;
-  keeper.cache.receive({ ask: 0, forgotten: 1 });
+  keeper.cache.receive({ leaseRequestId: 0, acknowledgedId: 1 });
   await turn();
   assert.equal(await keeper.read('a'), false);
   await leader.apply();
@@ -105,7 +105,7 @@ test('a write of several keys waits for each of them, and a clear for all keys',
     assert.equal(leader.waiting, 0);
     assert.deepEqual(keysOf(keeper), keys);
     assert.equal(await keeper.read('b'), false);
-    keeper.cache.receive({ ask: 0, forgotten: keeper.told.at(-1)!.number! });
+    keeper.cache.receive({ leaseRequestId: 0, acknowledgedId: keeper.told.at(-1)!.invalidationId! });
     await leader.apply();
     await written;
   }
@@ -119,7 +119,7 @@ test('clients drop expired keys, and a new write of such a key waits for that', 
   const written = leader.commit.append(set('a', '2'));
   await turn();
   assert.equal(leader.waiting, 0);
-  keeper.cache.receive({ ask: 0, forgotten: 1 });
+  keeper.cache.receive({ leaseRequestId: 0, acknowledgedId: 1 });
   await leader.apply();
   await written;
 });

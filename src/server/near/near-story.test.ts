@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fromUtf8, SeededRandom, utf8 } from '#base';
-import { CommandType, DcacheError, type NearNews, type NearWord, type Reply } from '#protocol';
+import { CommandType, DcacheError, type NearCacheRequest, type NearCacheResponse, type Reply } from '#protocol';
 import { del, Machine, set } from '#state/testing';
 import { HandClock, seedCount } from '#testing';
 import { GroupCommit } from '../log/group-commit.ts';
@@ -20,8 +20,8 @@ const pass = (): Promise<void> => new Promise((resolve) => setImmediate(resolve)
 
 /** A client that follows the rules of the real one. Messages to and from the leader have a random delay. */
 class Client {
-  readonly up: NearWord[] = [];
-  readonly down: NearNews[] = [];
+  readonly up: NearCacheRequest[] = [];
+  readonly down: NearCacheResponse[] = [];
   readonly fills: { readonly key: string; isVoid: boolean; answer?: { value: string | undefined; keep: boolean } }[] =
     [];
   readonly held = new Map<string, string>();
@@ -36,15 +36,21 @@ class Client {
   }
 
   ask(): void {
-    this.up.push({ ask: this.#asked.push(this.#clock.monotonicMs()) - 1, forgotten: 0 });
+    this.up.push({ leaseRequestId: this.#asked.push(this.#clock.monotonicMs()) - 1, acknowledgedId: 0 });
   }
 
-  hear({ ask = 0, leaseMs = 0, number = 0, keys: forgotten = [], isAll = false }: NearNews): void {
+  hear({
+    leaseRequestId: ask = 0,
+    leaseMs = 0,
+    invalidationId: number = 0,
+    keys: forgotten = [],
+    isAll = false,
+  }: NearCacheResponse): void {
     for (const key of isAll ? keys : forgotten.map(fromUtf8)) {
       this.held.delete(key);
       for (const fill of this.fills) if (fill.key === key) fill.isVoid = true;
     }
-    if (number !== 0) this.up.push({ ask: 0, forgotten: number });
+    if (number !== 0) this.up.push({ leaseRequestId: 0, acknowledgedId: number });
     if (ask !== 0) this.freshUntilMs = Math.max(this.freshUntilMs, this.#asked[ask]! + leaseMs);
   }
 }

@@ -1,5 +1,5 @@
 import { utf8 } from '#base';
-import { CommandType, type NearNews } from '#protocol';
+import { CommandType, type NearCacheResponse } from '#protocol';
 import { Machine, set } from '#state/testing';
 import { HandClock, turn } from '#testing';
 import { GroupCommit } from '../log/group-commit.ts';
@@ -65,7 +65,7 @@ export class Leader {
 
 /** A client with a near cache. */
 export class Keeper {
-  readonly told: NearNews[] = [];
+  readonly told: NearCacheResponse[] = [];
   readonly cache: NearCache;
   fault: Error | undefined;
   readonly #leader: Leader;
@@ -81,8 +81,8 @@ export class Keeper {
     });
   }
 
-  ask(): NearNews {
-    this.cache.receive({ ask: ++this.#ask, forgotten: 0 });
+  ask(): NearCacheResponse {
+    this.cache.receive({ leaseRequestId: ++this.#ask, acknowledgedId: 0 });
     return this.told.at(-1)!;
   }
 
