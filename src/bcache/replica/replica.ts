@@ -24,7 +24,7 @@ import { merge, type Source } from '../core/store/merge.ts';
 import { LocalStore } from '../core/store/store.ts';
 import { CacheError } from '../errors.ts';
 import { createPolicy } from '../eviction/policies.ts';
-import { type Copier, createCopier } from '../value/copy.ts';
+import { type Copier, createCopier, type PreparedValue } from '../value/copy.ts';
 import { detachedCopy } from '../value/own-text.ts';
 import type { Mark } from './mark.ts';
 import type { ReplicaOptions } from './replica-options.ts';
@@ -34,11 +34,6 @@ export interface WriteOptions {
   readonly ttlMs: number;
   readonly graceMs?: number;
   readonly tags?: readonly string[];
-}
-
-/** A validated copy of a value, along with its encoding. */
-export interface PreparedValue extends Stored {
-  readonly bytes: Uint8Array;
 }
 
 /** A running filler or updater. */
@@ -167,14 +162,25 @@ export class Replica {
   }
 
   /**
-   * Prepares a value for storing, but does not store it: encodes it, and copies it as the `copy` option requires.
-   * Throws a `CacheError` if it cannot be encoded or is too large.
+   * Prepares a value for storing, but does not store it: copies it as the `copy` option requires, and encodes it if a
+   * peer or the second tier may need it. Throws a `CacheError` if it cannot be cached or is too large.
    */
-  hold(key: string, value: unknown): PreparedValue {
-    const bytes = this.copier.encode(value);
-    this.#checkSize(key, bytes);
-    const { value: cacheValue, cloneOnGet } = this.copier.store(value, bytes);
-    return { bytes, value: cacheValue, cloneOnGet };
+  hold(
+    key: string,
+    value: unknown,
+    needsBytes: boolean = this.#isShared || this.#onWrite !== undefined,
+  ): PreparedValue {
+    const prepared = this.copier.prepare(value, needsBytes);
+    if (this.store.fits(key, prepared.encodedBytes)) return prepared;
+    throw new CacheError(
+      'too-large',
+      `the value of '${redactKey(key)}' is ${prepared.encodedBytes} bytes; the limit is ${this.store.maxEntryBytes}`,
+    );
+  }
+
+  /** Completes a value that already has an encoding. */
+  #withBytes({ value, cloneOnGet }: Stored, bytes: Uint8Array): PreparedValue {
+    return { value, cloneOnGet, bytes, encodedBytes: bytes.length, size: this.copier.measure(bytes) };
   }
 
   /**
@@ -265,10 +271,10 @@ export class Replica {
   issue(record: Change): void {
     const { kind, key, value, expiresAtMs, graceMs, tags, stamp } = record;
     const space = this.store.space(record.space);
-    const stored = kind === ChangeKind.set && this.store.fits(key, value) ? this.#decode(value) : undefined;
+    const stored = kind === ChangeKind.set && this.store.fits(key, value.length) ? this.#decode(value) : undefined;
     if (stored !== undefined) {
       const ttlMs = expiresAtMs === 0 ? Infinity : expiresAtMs - this.replicator.nowMs;
-      this.fillHeld(space, key, { ...stored, bytes: value }, { ttlMs, graceMs, tags }, stamp, noFillMs);
+      this.fillHeld(space, key, this.#withBytes(stored, value), { ttlMs, graceMs, tags }, stamp, noFillMs);
       return;
     }
     // The record is a deletion, or a value that this node cannot hold.
@@ -462,7 +468,7 @@ export class Replica {
     const slot = entries.find(space, key);
     const { graceMs, tags, fillMs } = entries.extraAt(slot);
     const stored = entries.storedAt(slot);
-    const cacheValue = { ...stored, bytes: this.copier.encode(stored.value) };
+    const cacheValue = this.#withBytes(stored, this.copier.encodeStored(stored.value));
     const version = { stamp: entries.stampAt(slot), origin: entries.originAt(slot), dot: this.replicator.stamp() };
     this.#putAndPublish(space, key, cacheValue, { ttlMs, graceMs, tags }, version, fillMs);
     return true;
@@ -471,7 +477,7 @@ export class Replica {
   #putAndPublish(
     space: Space,
     key: string,
-    { bytes, value, cloneOnGet }: PreparedValue,
+    { bytes, value, cloneOnGet, size: valueBytes }: PreparedValue,
     options: WriteOptions,
     { stamp, dot, origin }: Version,
     fillMs: number,
@@ -479,7 +485,7 @@ export class Replica {
     const { ttlMs, graceMs = 0, tags = noTags } = options;
     key = detachedCopy(key);
     const deadlineMs = this.#monotonicMs + ttlMs;
-    const size = sizeOf(key, this.copier.measure(bytes), tags);
+    const size = sizeOf(key, valueBytes, tags);
     const entry = { stamp, dot, origin, deadlineMs, graceMs, tags, fillMs, bytes: size, value, cloneOnGet };
     // Other nodes and the second tier may have room for a value that this node does not keep.
     if (this.store.admit(space, key, entry, size)) this.store.put(space, key, entry);
@@ -516,13 +522,5 @@ export class Replica {
     merge(this.store, change);
     if (kind === ChangeKind.delete) this.#onWrite?.(change);
     if (this.#isShared) this.replicator.publish(change);
-  }
-
-  #checkSize(key: string, bytes: Uint8Array): void {
-    if (!this.store.fits(key, bytes))
-      throw new CacheError(
-        'too-large',
-        `the value of '${redactKey(key)}' is ${bytes.length} bytes; the limit is ${this.store.maxEntryBytes}`,
-      );
   }
 }

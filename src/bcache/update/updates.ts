@@ -10,7 +10,7 @@ import { Flight } from '../locks/flight.ts';
 import type { WaitedLock } from '../locks/wait-message.ts';
 import type { DeadlockDetector } from '../locks/waits.ts';
 import type { Host } from '../node/host.ts';
-import type { PreparedValue } from '../replica/replica.ts';
+import type { PreparedValue } from '../value/copy.ts';
 import type { Coordinator, Lock } from './coordinator.ts';
 import type { Updater } from './options.ts';
 
@@ -107,7 +107,7 @@ export class Updates {
         const value = await flight.race(activities.run(flight, async () => updater(draft)));
         if (value === undefined && draft !== undefined) this.#checkDraft(key, current.value, draft);
         // `hold` encodes and copies the value without storing it.
-        const newValue = value === undefined ? undefined : replica.hold(key, value);
+        const newValue = value === undefined ? undefined : replica.hold(key, value, /* needsBytes */ true);
         const record = this.#createRecord(update, current, newValue, lock.stamp);
         const isWritten = await flight.race(coordinator.write(lock, record, timeoutMs));
         if (isWritten === true) return newValue;

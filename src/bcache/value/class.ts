@@ -1,4 +1,5 @@
 import { types } from 'node:util';
+import { viewKinds } from './tag.ts';
 
 /** Types that the encoding supports in addition to plain objects, arrays and typed arrays. */
 export type BuiltIn = 'map' | 'set' | 'date' | 'regexp' | 'buffer' | 'error' | 'boxed';
@@ -64,4 +65,40 @@ export function hasMembers(prototype: object): boolean {
 
 function parentOf(value: object): object | null {
   return Object.getPrototypeOf(value) as object | null;
+}
+
+/** Returns the type name of a typed array, even from another realm. */
+const viewName = Object.getOwnPropertyDescriptor(
+  Object.getPrototypeOf(Uint8Array.prototype) as object,
+  Symbol.toStringTag,
+)!.get as (this: unknown) => string | undefined;
+
+/** Returns the position of a view's type in `viewKinds`, or -1. Also recognizes subclasses, such as Buffer. */
+export function viewKindOf(view: ArrayBufferView): number {
+  const name = viewName.call(view) ?? 'DataView';
+  return viewKindsByName.get(name) ?? -1;
+}
+
+const viewKindsByName = new Map(viewKinds.map((type, kind) => [type.name, kind]));
+
+const basicErrorFields = new Set(['name', 'message', 'stack', 'cause']);
+/** The data of `AggregateError` and `SuppressedError`. */
+const hiddenErrorFields = new Set(['errors', 'error', 'suppressed']);
+
+/** Returns the names of an error's additional data, such as `code`. */
+export function fieldsOf(error: Error): string[] {
+  return Object.getOwnPropertyNames(error).filter(
+    (name) => hiddenErrorFields.has(name) || (isEnumerable(error, name) && !basicErrorFields.has(name)),
+  );
+}
+
+/** Whether an object has data under a symbol key. */
+export function hasSymbolData(value: object): boolean {
+  return Object.getOwnPropertySymbols(value).some(
+    (symbol) => isEnumerable(value, symbol) && typeof Reflect.get(value, symbol) !== 'function',
+  );
+}
+
+export function isEnumerable(value: object, name: PropertyKey): boolean {
+  return Object.prototype.propertyIsEnumerable.call(value, name);
 }

@@ -170,8 +170,8 @@ test('a value that would change is rejected', async () => {
 
 test("an error's field that cannot be cached is undefined, and the rest of the value is intact", async () => {
   const { cache } = await local({ classes });
-  // Above 16 objects, the encoder finds references in a map.
-  for (const earlier of [0, 12, 20])
+  // Above 128 objects, references are looked up in a map.
+  for (const earlier of [0, 124, 140])
     for (const wrap of [(items: unknown[]) => items, (items: unknown[]) => new Basket(items)]) {
       const [before, inside] = [Array.from({ length: earlier }, () => ({})), { id: 1 }];
       const request = [inside, wrap([{}, {}, {}, () => {}])];
@@ -220,7 +220,7 @@ test('a Temporal value keeps its grace period on a peer', async () => {
 
 test("an instance's data has its own references, also late in a large value", async () => {
   const { cache } = await local({ classes });
-  const rows = Array.from({ length: 20 }, (_, id) => ({ id }));
-  const value = [rows, new Basket([rows[19], rows[19]]), rows[19]];
+  const rows = Array.from({ length: 140 }, (_, id) => ({ id }));
+  const value = [rows, new Basket([rows[139], rows[139]]), rows[139]];
   assert.deepEqual(cache.set('k', value).get('k'), value);
 });

@@ -1,10 +1,10 @@
+import { newBareObject, type Plain } from './build.ts';
 import { buildInstance, builtInClasses, type Classes, type NamedClass } from './classes.ts';
-import { decodeValue } from './decode.ts';
-import { encodeValue } from './encode.ts';
+import { copyValue } from './copy-value.ts';
 import type { ViewConstructor } from './tag.ts';
 
 /**
- * Copies a value returned by `decodeValue`. Frozen parts contain nothing mutable, so the copy shares them. If
+ * Copies a cached value for a reader. Frozen parts contain nothing mutable, so the copy shares them. If
  * `shouldFreeze` is set, the copied objects and arrays are frozen too. Set `hasReferences` if the value may contain the
  * same object more than once.
  */
@@ -16,13 +16,7 @@ export function cloneValue(
 ): unknown {
   const cloner = new Cloner(shouldFreeze, hasReferences, classes);
   const copy = cloner.clone(value);
-  return cloner.isComplete ? copy : recode(value, shouldFreeze, classes);
-}
-
-/** Copies any supported value, by encoding and decoding it. */
-export function recode(value: unknown, shouldFreeze: boolean, classes: Classes): unknown {
-  if (typeof value !== 'object') return value;
-  return decodeValue(encodeValue(value, false, classes), shouldFreeze, classes).value;
+  return cloner.isComplete ? copy : copyValue(value, { freeze: shouldFreeze, classes }).value;
 }
 
 class Cloner {
@@ -31,7 +25,7 @@ class Cloner {
   readonly #hasOwnClasses: boolean;
   /** The copy of each object so far, which preserves shared and circular references. Undefined if there are none. */
   readonly #copies: Map<object, object> | undefined;
-  /** False if the value has a rare type that only the decoder can build, such as an error. */
+  /** False if the value has a rare type that only `copyValue` can build, such as an error. */
   isComplete = true;
 
   constructor(shouldFreeze: boolean, hasReferences: boolean, classes: Classes) {
@@ -52,14 +46,15 @@ class Cloner {
     if (value instanceof Date) return this.#register(value, new Date(value.getTime()));
     if (!Object.isExtensible(value)) return value;
     if (Array.isArray(value)) return this.#cloneArray(value);
-    return Object.getPrototypeOf(value) === Object.prototype
-      ? this.#clonePlainObject(value)
-      : this.#cloneBuiltIn(value);
+    const prototype: unknown = Object.getPrototypeOf(value);
+    if (prototype === Object.prototype) return this.#clonePlainObject(value);
+    return prototype === null ? this.#cloneBareObject(value as Plain) : this.#cloneBuiltIn(value);
   }
 
   /** The data may be the instance's own memory, so it is copied too. */
   #cloneInstance(valueClass: NamedClass, value: object): object {
-    return this.#register(value, buildInstance(valueClass, recode(valueClass.encode(value), false, this.#classes)));
+    const data = copyValue(valueClass.encode(value), { classes: this.#classes }).value;
+    return this.#register(value, buildInstance(valueClass, data));
   }
 
   #clonePlainObject(value: object): object {
@@ -77,15 +72,16 @@ class Cloner {
     return this.#shouldFreeze ? Object.freeze(copy) : copy;
   }
 
-  /** This is twice as fast as with `Object.create(null)`, which is a hash table. */
-  #cloneBareObject(value: Readonly<Record<string, unknown>>): object {
-    const copy = this.#register(value, Object.setPrototypeOf({}, null));
-    for (const key in value) copy[key] = this.clone(value[key]);
+  #cloneBareObject(value: Plain): object {
+    const copy = this.#register(value, newBareObject());
+    for (const key in value) {
+      const item = value[key];
+      copy[key] = typeof item === 'object' ? this.clone(item) : item;
+    }
     return this.#shouldFreeze ? Object.freeze(copy) : copy;
   }
 
   #cloneBuiltIn(value: object): object {
-    if (Object.getPrototypeOf(value) === null) return this.#cloneBareObject(value as Record<string, unknown>);
     if (value instanceof Map) {
       const copy = this.#register(value, new Map());
       for (const [key, item] of value) copy.set(this.clone(key), this.clone(item));

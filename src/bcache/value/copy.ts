@@ -1,8 +1,11 @@
+import { noBytes } from '../core/record/change.ts';
 import { type Stored, UnreadableValue, type ValueCodec } from '../core/record/entry.ts';
+import type { Built, Freeze } from './build.ts';
 import { builtInClasses, type Classes } from './classes.ts';
-import { cloneValue, recode } from './clone.ts';
+import { cloneValue } from './clone.ts';
+import { copyValue } from './copy-value.ts';
 import { decodeValue } from './decode.ts';
-import { encodeValue } from './encode.ts';
+import { encodeBuilt, encodeValue } from './encode.ts';
 import { ValueMeter } from './meter.ts';
 import { detachedCopy } from './own-text.ts';
 
@@ -27,68 +30,95 @@ export interface Codec {
   decode(stored: unknown): unknown;
 }
 
+/** A validated value that is ready to be stored. */
+export interface PreparedValue extends Stored {
+  /** The encoding. It may be empty if it was not requested. */
+  readonly bytes: Uint8Array;
+  /** The length of the encoding, even if it was not requested. */
+  readonly encodedBytes: number;
+  /** The size that counts against `maxBytes`. */
+  readonly size: number;
+}
+
 export interface Copier extends ValueCodec {
   /**
-   * Returns the value to cache, given its encoded form `bytes`. Except in mode `none`, it retains none of the caller's
-   * memory.
+   * Validates, copies and measures a value, and encodes it if `needsBytes` is set. Except in mode `none`, the result
+   * retains none of the caller's memory.
    */
-  store(value: unknown, bytes: Uint8Array): Stored;
+  prepare(value: unknown, needsBytes: boolean): PreparedValue;
   /** Returns a mutable copy, or the value itself in `none` mode. */
   draft(value: unknown): unknown;
 }
 
 export function createCopier(mode: CopyMode, codec?: Codec, classes: Classes = builtInClasses): Copier {
   const meter = new ValueMeter();
-  return {
-    ...(codec === undefined ? plainCopier(mode, classes) : codecCopier(mode, codec, classes)),
-    measure: (bytes) => meter.measure(bytes),
-  };
-}
-
-function plainCopier(mode: CopyMode, classes: Classes): Omit<Copier, 'measure'> {
+  const rejectsClasses = mode !== 'none' || codec !== undefined;
   // In `freeze` mode, objects with mutable parts stay unfrozen, which tells `cloneValue` what it must copy.
-  const freeze = mode === 'freeze' ? 'immutable' : mode === 'share';
-  const valuesWithReferences = new WeakSet<object>();
-  const rejectsClasses = mode !== 'none';
-  const decode = (bytes: Uint8Array): Stored => {
-    const { value, hasMutable, hasReferences } = decodeValue(bytes, freeze, classes);
-    const cloneOnGet = mode === 'clone' ? isObject(value) : mode === 'freeze' && hasMutable;
-    if (cloneOnGet && hasReferences) valuesWithReferences.add(value as object);
-    return { value, cloneOnGet };
-  };
+  const freeze: Freeze = codec === undefined && (mode === 'freeze' ? 'immutable' : mode === 'share');
+  const { toData, toStored, clone, draft } =
+    codec === undefined ? plainConversion(mode, classes) : codecConversion(mode, codec, classes);
+  const copyOptions = { freeze, rejectsClasses, classes, shapes: meter.shapes };
+  const encode = (value: unknown): Uint8Array => encodeValue(toData(value), rejectsClasses, classes);
   return {
-    encode: (value) => encodeValue(value, rejectsClasses, classes),
-    decode,
-    store: (value, bytes) => (mode === 'none' || !isObject(value) ? storePlain(value) : decode(bytes)),
-    clone: (value) => cloneValue(value, mode === 'freeze', valuesWithReferences.has(value as object), classes),
-    draft: (value) => (mode === 'none' ? value : recode(value, false, classes)),
+    clone,
+    draft: (value) => (mode === 'none' || !isObject(value) ? value : draft(value)),
+    encode,
+    encodeStored: mode === 'none' || codec !== undefined ? encode : (value) => encodeBuilt(value, true, classes),
+    decode: (bytes) => toStored(decodeValue(bytes, freeze, classes)),
+    measure: (bytes) => meter.measure(bytes),
+    prepare(original, needsBytes) {
+      const data = toData(original);
+      const copy = copyValue(data, copyOptions);
+      // An application's class may fail to encode the copy, for example a frozen one. The writer must learn of that now.
+      const isEncoded = needsBytes || (copy.hasInstances && classes.hasOwn);
+      // Encode first, because a codec may modify the copy.
+      const bytes = isEncoded ? encodeBuilt(copy.value, copy.hasReferences, classes) : noBytes;
+      const { size } = copy;
+      const encodedBytes = isEncoded ? bytes.length : copy.encodedBytes;
+      if (mode !== 'none' && isObject(original)) {
+        const { value, cloneOnGet } = toStored(copy);
+        return { value, cloneOnGet, bytes, encodedBytes, size };
+      }
+      const value = typeof original !== 'string' ? original : data === original ? copy.value : detachedCopy(original);
+      return { value, cloneOnGet: false, bytes, encodedBytes, size };
+    },
   };
 }
 
-function codecCopier(mode: CopyMode, codec: Codec, classes: Classes): Omit<Copier, 'measure'> {
-  const rejectsClasses = true;
-  const encode = (value: unknown): Uint8Array => encodeValue(codec.encode(value), rejectsClasses, classes);
-  const decode = (bytes: Uint8Array): Stored => {
-    const { value: stored } = decodeValue(bytes, false, classes);
+/** Converts between the application's values and the data that is copied and encoded. */
+interface Conversion {
+  toData(value: unknown): unknown;
+  toStored(data: Built): Stored;
+  clone(value: unknown): unknown;
+  draft(value: unknown): unknown;
+}
+
+function plainConversion(mode: CopyMode, classes: Classes): Conversion {
+  const valuesWithReferences = new WeakSet<object>();
+  return {
+    toData: (value) => value,
+    toStored({ value, hasMutable, hasReferences }) {
+      const cloneOnGet = mode === 'clone' ? isObject(value) : mode === 'freeze' && hasMutable;
+      if (cloneOnGet && hasReferences) valuesWithReferences.add(value as object);
+      return { value, cloneOnGet };
+    },
+    clone: (value) => cloneValue(value, mode === 'freeze', valuesWithReferences.has(value as object), classes),
+    draft: (value) => copyValue(value, { classes }).value,
+  };
+}
+
+function codecConversion(mode: CopyMode, codec: Codec, classes: Classes): Conversion {
+  const toStored = (data: Built): Stored => {
     try {
-      const value = codec.decode(stored);
+      const value = codec.decode(data.value);
       return { value, cloneOnGet: mode !== 'none' && mode !== 'share' && isObject(value) };
     } catch (cause) {
       throw new UnreadableValue('its codec has failed', { cause });
     }
   };
-  const clone = (value: unknown): unknown => decode(encode(value)).value;
-  return {
-    encode,
-    decode,
-    clone,
-    store: (value, bytes) => (mode === 'none' || !isObject(value) ? storePlain(value) : decode(bytes)),
-    draft: (value) => (mode === 'none' || !isObject(value) ? value : clone(value)),
-  };
-}
-
-function storePlain(value: unknown): Stored {
-  return { value: typeof value === 'string' ? detachedCopy(value) : value, cloneOnGet: false };
+  const clone = (value: unknown): unknown =>
+    toStored(copyValue(codec.encode(value), { rejectsClasses: true, classes })).value;
+  return { toData: (value) => codec.encode(value), toStored, clone, draft: clone };
 }
 
 function isObject(value: unknown): boolean {

@@ -1,40 +1,38 @@
 import { BytesError, show } from '#base';
 import { extendedFormat, UnreadableValue } from '../core/record/entry.ts';
+import {
+  addProperty,
+  type Built,
+  defineProperty,
+  type Freeze,
+  Freezer,
+  newBareObject,
+  newError,
+  newObject,
+} from './build.ts';
 import { buildInstance, builtInClasses, type Classes } from './classes.ts';
 import { readLatin1 } from './short-text.ts';
 import { formatVersion, isPadded, maxDepth, Tag, viewKinds } from './tag.ts';
 
-/** A decoded value, and whether a part of it could not be frozen. */
-export interface Decoded {
-  readonly value: unknown;
-  readonly hasMutable: boolean;
-  /** Whether the value contains the same object more than once. */
-  readonly hasReferences: boolean;
-}
-
-/** Which objects and arrays are frozen: all, none, or those that contain nothing mutable. */
-type Freeze = boolean | 'immutable';
-
 /**
  * Decodes the output of `encodeValue`, or throws a `BytesError` if it is invalid. The result shares no memory with
- * `bytes`. If `freeze` is true, objects and arrays are frozen. If it is `'immutable'`, they are frozen only if they
- * contain nothing mutable. Maps, sets, dates, regular expressions and binary data cannot be frozen, and `hasMutable`
- * reports whether the value contains any. Throws an `UnreadableValue` if the value needs a class that is not registered.
+ * `bytes`. Throws an `UnreadableValue` if the value needs a class that is not registered.
  */
-export function decodeValue(bytes: Uint8Array, freeze: Freeze = false, classes: Classes = builtInClasses): Decoded {
+export function decodeValue(bytes: Uint8Array, freeze: Freeze = false, classes: Classes = builtInClasses): Built {
   const buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (buffer[0] !== formatVersion && buffer[0] !== extendedFormat)
     throw new BytesError(`value has format ${buffer[0] ?? 'none'}, but this version supports only 1 and 2`);
-  const decoder = new Decoder(buffer, freeze, classes);
+  const freezer = new Freezer(freeze);
+  const decoder = new Decoder(buffer, freezer, classes);
   const value = decoder.read(0);
   decoder.end();
-  return { value, hasMutable: decoder.hasMutable, hasReferences: decoder.hasReferences };
+  return { value, hasMutable: freezer.hasMutable, hasReferences: freezer.hasReferences };
 }
 
-/** Reads one encoded value. It does not extend `ByteReader`, because that would make each `set` 10% slower. */
+/** Reads one encoded value. It does not extend `ByteReader`, because that would make it 10% slower. */
 class Decoder {
   readonly #buffer: Buffer;
-  readonly #freeze: Freeze;
+  readonly #freezer: Freezer;
   readonly #classes: Classes;
   /** Starts after the version byte. */
   #offset = 1;
@@ -43,27 +41,21 @@ class Decoder {
    * allocate.
    */
   #elementCount = 0;
-  #objects: object[] | undefined;
+  readonly #objects: object[] = [];
   /** Whether the last length read was padded, which marks a Buffer (see `ValueWriter.bytes`). */
   #wasLastLengthPadded = false;
-  /** Number of mutable objects so far, and of references to objects that may contain one. */
-  #mutableParts = 0;
-  hasMutable = false;
-  hasReferences = false;
 
-  constructor(buffer: Buffer, freeze: Freeze, classes: Classes) {
+  constructor(buffer: Buffer, freezer: Freezer, classes: Classes) {
     this.#classes = classes;
     this.#buffer = buffer;
-    this.#freeze = freeze;
+    this.#freezer = freezer;
   }
 
   /** Rejects trailing bytes, and freezes the objects whose freezing was deferred because of circular references. */
   end(): void {
     if (this.#offset !== this.#buffer.length)
       throw new BytesError(`value has ${this.#buffer.length - this.#offset} trailing bytes at offset ${this.#offset}`);
-    // Only now is it certain that the cycles contain nothing mutable.
-    if (this.#freeze && this.#mutableParts > 0 && !this.hasMutable)
-      for (const object of this.#objects!) Object.freeze(object);
+    this.#freezer.end(this.#objects);
   }
 
   read(depth: number): unknown {
@@ -111,19 +103,19 @@ class Decoder {
           const key = this.read(depth + 1);
           map.set(key, this.read(depth + 1));
         }
-        return this.#markMutable(map);
+        return this.#freezer.markMutable(map);
       }
       case Tag.set: {
         const set = this.#register(new Set<unknown>());
         for (let i = this.#readCount(1); i > 0; i--) set.add(this.read(depth + 1));
-        return this.#markMutable(set);
+        return this.#freezer.markMutable(set);
       }
       case Tag.date:
-        return this.#markMutable(this.#register(new Date(this.#f64())));
+        return this.#freezer.markMutable(this.#register(new Date(this.#f64())));
       case Tag.regexp:
         return this.#readRegExp();
       case Tag.arrayBuffer:
-        return this.#markMutable(this.#register(this.#readArrayBuffer()));
+        return this.#freezer.markMutable(this.#register(this.#readArrayBuffer()));
       case Tag.view:
         return this.#readView();
       case Tag.error:
@@ -154,33 +146,23 @@ class Decoder {
     const valueClass = this.#classes.byName.get(name);
     if (valueClass === undefined) throw new UnreadableValue(`its classes option does not have ${show(name)}`);
     // The data belongs to the instance, so it has its own references, and is not frozen.
-    const inner = new Decoder(this.#buffer, false, this.#classes);
+    const inner = new Decoder(this.#buffer, new Freezer(false), this.#classes);
     inner.#offset = this.#offset;
     inner.#elementCount = this.#elementCount;
     const data = inner.read(depth + 1);
     this.#offset = inner.#offset;
     this.#elementCount = inner.#elementCount;
     const instance = this.#register(buildInstance(valueClass, data));
-    return valueClass.immutable ? instance : this.#markMutable(instance);
+    return valueClass.immutable ? instance : this.#freezer.markMutable(instance);
   }
 
   #readPlainObject(depth: number): object {
     const count = this.#readCount(2);
     const isBare = isPadded(this.#buffer, this.#offset);
-    const mutablePartsBefore = this.#mutableParts;
-    // `Object.create(null)` would be a hash table of several times the size.
-    const object = this.#register<Plain>(isBare ? Object.setPrototypeOf({}, null) : newObject(count));
-    for (let i = 0; i < count; i++) {
-      const key = this.#text(this.#u8());
-      const value = this.read(depth + 1);
-      // Integer keys come first, so only the first key is checked. Comparing with '9' (0x39) avoids most regex tests.
-      if (i === 0 && key.charCodeAt(0) <= 0x39 && /^\d+$/.test(key)) makeSparse(object);
-      // An assignment would set the prototype, or turn a wide row into a hash table of six times the size.
-      if (key === '__proto__' || (i >= maxAssignedProperties && count <= maxFastProperties))
-        Object.defineProperty(object, key, { value, enumerable: true, configurable: true, writable: true });
-      else object[key] = value;
-    }
-    return this.#freezeIfRequired(object, mutablePartsBefore);
+    const mutablePartsBefore = this.#freezer.mutableParts;
+    const object = this.#register(isBare ? newBareObject() : newObject(count));
+    for (let i = 0; i < count; i++) addProperty(object, this.#text(this.#u8()), this.read(depth + 1), i, count);
+    return this.#freezer.complete(object, mutablePartsBefore);
   }
 
   #readArray(depth: number): unknown[] {
@@ -188,32 +170,24 @@ class Decoder {
     this.#elementCount += length;
     if (this.#elementCount > this.#buffer.length)
       throw new BytesError('array length exceeds the size of the encoded value');
-    const mutablePartsBefore = this.#mutableParts;
+    const mutablePartsBefore = this.#freezer.mutableParts;
     // A growing array would reserve at least 17 elements.
     const array = this.#register(new Array<unknown>(length));
     for (let i = 0; i < length; i++) {
       if (this.#buffer[this.#offset] === Tag.hole) this.#offset++;
       else array[i] = this.read(depth + 1);
     }
-    return this.#freezeIfRequired(array, mutablePartsBefore);
-  }
-
-  /**
-   * Freezes a fully decoded object if required. `mutablePartsBefore` is the value of `#mutableParts` before it was
-   * decoded.
-   */
-  #freezeIfRequired<T extends object>(object: T, mutablePartsBefore: number): T {
-    const shouldFreeze = this.#freeze === 'immutable' ? this.#mutableParts === mutablePartsBefore : this.#freeze;
-    return shouldFreeze ? Object.freeze(object) : object;
+    return this.#freezer.complete(array, mutablePartsBefore);
   }
 
   #readView(): object {
     const kind = viewKinds[this.#u8()];
     if (kind === undefined) throw this.#unknown('typed array kind');
     const bytes = this.#readArrayBuffer();
-    if (kind === Uint8Array && this.#wasLastLengthPadded) return this.#markMutable(this.#register(Buffer.from(bytes)));
+    if (kind === Uint8Array && this.#wasLastLengthPadded)
+      return this.#freezer.markMutable(this.#register(Buffer.from(bytes)));
     try {
-      return this.#markMutable(this.#register(new kind(bytes)));
+      return this.#freezer.markMutable(this.#register(new kind(bytes)));
     } catch (error) {
       throw new BytesError(`invalid length for ${kind.name}: ${bytes.byteLength} bytes`, { cause: error });
     }
@@ -224,67 +198,46 @@ class Decoder {
     const flags = this.#text(this.#u8());
     try {
       // Using a RegExp changes its `lastIndex`.
-      return this.#markMutable(this.#register(new RegExp(source, flags)));
+      return this.#freezer.markMutable(this.#register(new RegExp(source, flags)));
     } catch (error) {
       throw new BytesError('value contains an invalid regular expression', { cause: error });
     }
   }
 
   #readError(depth: number, hasFields: boolean): object {
-    const mutablePartsBefore = this.#mutableParts;
+    const mutablePartsBefore = this.#freezer.mutableParts;
     const name = this.#text(this.#u8());
     const message = this.#text(this.#u8());
-    // As with structured clone, the error's name determines its class.
-    const type = (hasFields ? allErrorTypes : errorTypes).get(name) ?? Error;
-    const error = this.#register(newError(type));
-    const stack = this.read(depth + 1);
-    defineNonEnumerable(error, 'message', message);
-    defineNonEnumerable(error, 'stack', stack);
-    if (name !== error.name) defineNonEnumerable(error, 'name', name);
-    if (this.#u8() === Tag.true) defineNonEnumerable(error, 'cause', this.read(depth + 1));
+    const error = this.#register(newError(name, message, hasFields));
+    defineProperty(error, 'stack', this.read(depth + 1), false);
+    if (this.#u8() === Tag.true) defineProperty(error, 'cause', this.read(depth + 1), false);
     for (let i = hasFields ? this.#readCount(3) : 0; i > 0; i--) {
       const field = this.#text(this.#u8());
-      const enumerable = this.#u8() === Tag.true;
-      Object.defineProperty(error, field, {
-        value: this.read(depth + 1),
-        enumerable,
-        writable: true,
-        configurable: true,
-      });
+      const isEnumerable = this.#u8() === Tag.true;
+      defineProperty(error, field, this.read(depth + 1), isEnumerable);
     }
-    return this.#freezeIfRequired(error, mutablePartsBefore);
+    return this.#freezer.complete(error, mutablePartsBefore);
   }
 
   #readBoxed(depth: number): object {
     // Reserve the object's reference index before reading the primitive that it wraps.
-    this.#objects ??= [];
     const index = this.#objects.length;
     this.#objects.push({});
     const boxed = Object(this.read(depth + 1)) as object;
     this.#objects[index] = boxed;
-    return this.#freeze ? Object.freeze(boxed) : boxed;
+    return this.#freezer.complete(boxed, this.#freezer.mutableParts);
   }
 
   #readReference(): unknown {
     const index = this.#varint();
-    const object = this.#objects?.[index];
+    const object = this.#objects[index];
     if (object === undefined) throw new BytesError(`value refers to object ${index}, which does not exist`);
-    this.hasReferences = true;
-    // An object that is not frozen is either mutable or still being decoded, so it may contain mutable parts.
-    if (Object.isExtensible(object)) this.#mutableParts++;
-    return object;
+    return this.#freezer.markReference(object);
   }
 
   /** Assigns the next reference index to an object. The order must match the encoder's. */
   #register<T extends object>(object: T): T {
-    if (this.#objects === undefined) this.#objects = [object];
-    else this.#objects.push(object);
-    return object;
-  }
-
-  #markMutable<T extends object>(object: T): T {
-    this.hasMutable = true;
-    this.#mutableParts++;
+    this.#objects.push(object);
     return object;
   }
 
@@ -363,61 +316,4 @@ class Decoder {
         `value is truncated at offset ${this.#buffer.length}: expected ${bytes} bytes at offset ${this.#offset}`,
       );
   }
-}
-
-const errorTypes = new Map<string, ErrorType>(
-  [EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError].map((type) => [type.name, type]),
-);
-
-const allErrorTypes = new Map<string, ErrorType>([
-  ...errorTypes,
-  ['AggregateError', AggregateError],
-  ['SuppressedError', SuppressedError],
-]);
-
-type ErrorType = new (...args: never[]) => Error;
-type Plain = Record<string, unknown>;
-
-/** V8 keeps the properties of a larger object in a hash table. */
-export const maxFastProperties = 128;
-/** The same limit for properties that are added by assignment. */
-const maxAssignedProperties = 15;
-
-/** Object constructors, indexed by number of properties. */
-const constructors: (new () => Plain)[] = [];
-
-/**
- * Creates an empty object with room for `count` properties. V8 always reserves four for `{}`, but sizes a constructor's
- * instances based on the first few. Using one constructor per property count avoids wasting memory.
- */
-function newObject(count: number): Plain {
-  const index = Math.min(count, maxFastProperties + 1);
-  let maker = constructors[index];
-  if (maker === undefined) {
-    maker = function maker() {} as unknown as new () => Plain;
-    // Make the instances plain objects.
-    maker.prototype = Object.prototype;
-    constructors[index] = maker;
-  }
-  return new maker();
-}
-
-/** Makes V8 keep integer keys in a hash table. Otherwise the single key 1000 takes an array of 12 KB. */
-function makeSparse(object: Plain): void {
-  const hugeIndex = 2 ** 30;
-  object[hugeIndex] = 0;
-  delete object[hugeIndex];
-}
-
-/** Creates an error without a stack trace, which would keep the decoder and its bytes in memory. */
-function newError(type: ErrorType): Error {
-  const { stackTraceLimit } = Error;
-  Reflect.set(Error, 'stackTraceLimit', 0);
-  const error = Reflect.construct(Error, [''], type);
-  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
-  return error;
-}
-
-function defineNonEnumerable(error: Error, name: string, value: unknown): void {
-  Object.defineProperty(error, name, { value, writable: true, configurable: true, enumerable: false });
 }

@@ -1,51 +1,13 @@
-import { maxFastProperties } from './decode.ts';
+import { hashCode, isIndex, Shapes } from './shapes.ts';
+import { boxedBytes, hashTableBytes, heap, latin1Bytes, objectBytes, smallIntegerLimit, valueBytes } from './sizes.ts';
 import { isPadded, Tag } from './tag.ts';
 
-/** Object sizes on a 64-bit V8 heap, in bytes. `heap.long.test.ts` compares the result with the measured heap. */
-const heap = {
-  pointer: 8,
-  /** A number that is not a small integer, or the header of a string or BigInt. */
-  box: 16,
-  object: 24,
-  array: 48,
-  date: 112,
-  /** The headers of a hash table and of its owner. */
-  table: 80,
-  dictionarySlot: 24,
-  mapSlot: 28,
-  setSlot: 20,
-  /** A hidden class with its descriptor and transition. */
-  shape: 150,
-  /** A typed array, its ArrayBuffer and their bookkeeping. */
-  view: 200,
-  regexp: 200,
-  error: 300,
-  /** An instance of a registered class, such as a Temporal value with its native part. */
-  instance: 200,
-} as const;
-
-/** The part of a value's memory that is already covered by the per-key overhead documented in the manual. */
-const allowanceBytes = 64;
-/** A property name stops counting towards the size once it has been seen this often after the same preceding names. */
-const commonNameThreshold = 4;
-const dictionarySlotsPerKey = 1.5;
-const shapeSlots = 4096;
-/** The multiplier of the 32-bit FNV-1a hash. */
-const fnvPrime = 0x01000193;
-const digitZero = 0x30;
-const digitNine = 0x39;
-/** V8 stores smaller integers in the pointer itself. */
-const smallIntegerLimit = 2 ** 31;
-/** Entry sizes are stored in 32 bits. */
-const maxBytes = 2 ** 31;
-
 /**
- * Estimates the memory of a decoded value from its encoding, in one pass without allocations. Objects with the same
- * property names share these names and their hidden classes. So only rare names are counted, such as ids used as keys.
+ * Estimates the memory of a received value from its encoding, in one pass without allocations. `copyValue` arrives at
+ * the same size for a value that this node writes.
  */
 export class ValueMeter {
-  /** Pairs of (hash, count) that record how often each sequence of property names has been seen. */
-  #shapes: Int32Array | undefined;
+  readonly shapes: Shapes = new Shapes();
   #bytes = noBytes;
   #offset = 0;
 
@@ -61,7 +23,7 @@ export class ValueMeter {
     this.#offset = 1;
     const heapBytes = this.#measureValue();
     this.#bytes = noBytes;
-    return Math.min(maxBytes, Math.max(bytes.length, heapBytes - allowanceBytes));
+    return valueBytes(bytes.length, heapBytes);
   }
 
   /** Consumes the next value, and returns its memory without the pointer to it. */
@@ -73,11 +35,8 @@ export class ValueMeter {
       case Tag.float:
         this.#offset += 8;
         return heap.box;
-      case Tag.latin1: {
-        const length = this.#skip();
-        // V8 shares the empty string and single characters.
-        return length < 2 ? 0 : boxedBytes(length);
-      }
+      case Tag.latin1:
+        return latin1Bytes(this.#skip());
       case Tag.utf8:
         return boxedBytes(2 * this.#skipUtf8());
       case Tag.utf16:
@@ -144,52 +103,20 @@ export class ValueMeter {
   #measureObject(): number {
     const bytes = this.#bytes;
     const count = this.#varint();
-    // An object without a prototype keeps its properties beyond the first four in a separate array.
-    let sum: number = heap.object + (isPadded(bytes, this.#offset) ? heap.pointer * 3 : 0);
+    const isBare = isPadded(bytes, this.#offset);
+    let sum = 0;
     let indexCount = 0;
     let shapeHash = count;
     for (let i = 0; i < count; i++) {
       const bytesPerCharacter = bytes[this.#offset++] === Tag.utf8 ? 2 : 1;
       const length = this.#skip();
-      // V8 stores integer keys separately. They are recognized as up to nine ASCII digits without a leading zero.
-      let isIndex = length < 10;
-      for (let at = this.#offset - length; at < this.#offset; at++) {
-        const byte = bytes[at]!;
-        shapeHash = Math.imul(shapeHash ^ byte, fnvPrime);
-        isIndex &&= byte >= digitZero && byte <= digitNine;
-      }
-      if (isIndex && (length === 1 || bytes[this.#offset - length] !== digitZero)) indexCount++;
-      else {
-        const isRare = this.#recordShape(shapeHash);
-        if (isRare) sum += boxedBytes(bytesPerCharacter * length) + (count > maxFastProperties ? 0 : heap.shape);
-      }
+      const start = this.#offset - length;
+      for (let at = start; at < this.#offset; at++) shapeHash = hashCode(shapeHash, bytes[at]!);
+      if (isIndex(bytes, start, this.#offset)) indexCount++;
+      else sum += this.shapes.countName(shapeHash, bytesPerCharacter * length, count);
       sum += this.#measureValue();
     }
-    if (indexCount > 0) sum += hashTableBytes(dictionarySlotsPerKey * indexCount, heap.dictionarySlot);
-    const nameCount = count - indexCount;
-    return (
-      sum +
-      (nameCount > maxFastProperties
-        ? hashTableBytes(dictionarySlotsPerKey * nameCount, heap.dictionarySlot)
-        : nameCount * heap.pointer)
-    );
-  }
-
-  /** Counts an occurrence of a sequence of property names, given its hash. Returns whether it is still rare. */
-  #recordShape(shapeHash: number): boolean {
-    this.#shapes ??= new Int32Array(2 * shapeSlots);
-    const shapes = this.#shapes;
-    // Each hash has two slots, so that two common names with the same hash do not displace each other.
-    let slot = 2 * ((shapeHash ^ (shapeHash >>> 16)) & (shapeSlots - 2));
-    if (shapes[slot + 2] === shapeHash) slot += 2;
-    else if (shapes[slot] !== shapeHash) {
-      shapes.copyWithin(slot + 2, slot, slot + 2);
-      shapes[slot] = shapeHash;
-      shapes[slot + 1] = 0;
-    }
-    if (shapes[slot + 1] === commonNameThreshold) return false;
-    shapes[slot + 1]!++;
-    return true;
+    return sum + objectBytes(count - indexCount, indexCount, isBare);
   }
 
   /** Skips UTF-8 text, and returns its length in UTF-16. One character above Latin-1 doubles the size of all others. */
@@ -223,13 +150,3 @@ export class ValueMeter {
 }
 
 const noBytes: Uint8Array = new Uint8Array(0);
-
-/** The size of a string or BigInt, whose content is padded to a multiple of 8 bytes. */
-function boxedBytes(contentBytes: number): number {
-  return heap.box + ((contentBytes + 7) & ~7);
-}
-
-/** Estimates the size of a hash table, whose capacity is rounded up to a power of two. */
-function hashTableBytes(minSlots: number, slotBytes: number): number {
-  return heap.table + slotBytes * (1 << (32 - Math.clz32(Math.max(4, minSlots) - 1)));
-}

@@ -51,11 +51,11 @@ test('shared and circular references are preserved, even with many objects', () 
   const shared = { name: 'shared' };
   const value: Record<string, unknown> = { first: shared, second: shared, map: new Map([[shared, shared]]) };
   value['self'] = value;
-  for (let i = 0; i < 40; i++) value[`part${i}`] = { i, shared };
+  for (let i = 0; i < 140; i++) value[`part${i}`] = { i, shared };
   const copy = roundTrip(value) as Record<string, unknown>;
   assert.equal(copy['self'], copy);
   assert.equal(copy['first'], copy['second']);
-  assert.equal((copy['part39'] as Record<string, unknown>)['shared'], copy['first']);
+  assert.equal((copy['part139'] as Record<string, unknown>)['shared'], copy['first']);
 });
 
 test('an error keeps its message, name and cause; a property named __proto__ stays a property', () => {
@@ -126,7 +126,7 @@ test('the encoded bytes are fixed', () => {
 test('with freeze, all readers get the same frozen object, or a copy if the value cannot be frozen', () => {
   const copier = createCopier('freeze');
   const plain = { name: 'Ada', roles: ['admin'] };
-  const stored = copier.store(plain, copier.encode(plain));
+  const stored = copier.prepare(plain, false);
   assert.equal(stored.cloneOnGet, false);
   assert.notEqual(stored.value, plain);
   assert.throws(() => ((stored.value as typeof plain).roles[0] = 'none'), TypeError);
@@ -134,7 +134,7 @@ test('with freeze, all readers get the same frozen object, or a copy if the valu
   assert.deepEqual(stored.value, { name: 'Ada', roles: ['admin'] });
 
   const mutable = { at: new Date(1) };
-  const held = copier.store(mutable, copier.encode(mutable));
+  const held = copier.prepare(mutable, false);
   assert.equal(held.cloneOnGet, true);
   const given = copier.clone(held.value) as typeof mutable;
   given.at.setTime(2);

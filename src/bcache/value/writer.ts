@@ -20,14 +20,6 @@ export class ValueWriter {
     if (this.#buffer.length > maxRetainedBytes) this.#buffer = Buffer.allocUnsafe(initialBytes);
   }
 
-  /** Returns a function that discards everything written after this call. */
-  checkpoint(): () => void {
-    const offset = this.#offset;
-    return () => {
-      this.#offset = offset;
-    };
-  }
-
   /** Returns a copy of the bytes written so far. */
   copy(): Uint8Array {
     const copy = Buffer.allocUnsafe(this.#offset);
@@ -36,7 +28,7 @@ export class ValueWriter {
   }
 
   number(value: number): void {
-    if (!Number.isSafeInteger(value) || Object.is(value, -0)) {
+    if (!isVarint(value)) {
       this.tag(Tag.float);
       this.f64(value);
     } else {
@@ -47,9 +39,7 @@ export class ValueWriter {
 
   bigint(value: bigint): void {
     this.tag(value >= 0n ? Tag.bigPositive : Tag.bigNegative);
-    let hex = (value >= 0n ? value : -value).toString(16);
-    if (hex.length % 2 === 1) hex = `0${hex}`;
-    this.bytes(Buffer.from(hex, 'hex'));
+    this.bytes(magnitudeOf(value));
   }
 
   /** Writes a string as Latin-1 if possible, otherwise as UTF-8, or as UTF-16 if it has a lone surrogate. */
@@ -78,9 +68,8 @@ export class ValueWriter {
     // The text is not Latin-1, so discard what was written and start again.
     this.#offset = start;
     const isWellFormed = text.isWellFormed();
-    const bytes = isWellFormed ? Buffer.byteLength(text) : length * 2;
     this.tag(isWellFormed ? Tag.utf8 : Tag.utf16);
-    this.varint(bytes);
+    this.varint(wideTextBytes(text));
     this.#offset += this.#buffer.write(text, this.#offset, isWellFormed ? 'utf8' : 'utf16le');
   }
 
@@ -114,7 +103,7 @@ export class ValueWriter {
   varint(value: number): void {
     this.#reserve(8);
     while (value >= 0x80) {
-      this.#buffer[this.#offset++] = (value % 0x80) | 0x80;
+      this.#buffer[this.#offset++] = (value & 0x7f) | 0x80;
       value = Math.floor(value / 0x80);
     }
     this.#buffer[this.#offset++] = value;
@@ -129,9 +118,41 @@ export class ValueWriter {
   }
 }
 
-// biome-ignore lint/suspicious/noControlCharactersInRegex: the range of Latin-1 starts with them
-const latin1 = /^[\u0000-\u00ff]*$/;
+/** Whether a number is written as a varint, and not as a float. */
+export function isVarint(value: number): boolean {
+  return Number.isSafeInteger(value) && !Object.is(value, -0);
+}
+
+/** The number of bytes that `ValueWriter.varint` writes. */
+export function varintBytes(value: number): number {
+  let bytes = 1;
+  for (let limit = 0x80; value >= limit; limit *= 0x80) bytes++;
+  return bytes;
+}
+
+/** The number of bytes of a tag, a length, and content of that length. */
+export function taggedBytes(contentBytes: number): number {
+  return 1 + varintBytes(contentBytes) + contentBytes;
+}
+
+/** The number of bytes that `ValueWriter.text` writes. */
+export function textBytes(text: string): number {
+  return taggedBytes(isLatin1(text) ? text.length : wideTextBytes(text));
+}
+
+/** The number of bytes that `ValueWriter.text` writes for the content of a string that is not Latin-1. */
+export function wideTextBytes(text: string): number {
+  return text.isWellFormed() ? Buffer.byteLength(text) : text.length * 2;
+}
+
+/** The absolute value of a BigInt, big-endian. */
+export function magnitudeOf(value: bigint): Buffer {
+  const hex = (value >= 0n ? value : -value).toString(16);
+  return Buffer.from(hex.length % 2 === 1 ? `0${hex}` : hex, 'hex');
+}
+
+const beyondLatin1 = /[\u0100-\uffff]/;
 
 export function isLatin1(text: string): boolean {
-  return latin1.test(text);
+  return !beyondLatin1.test(text);
 }

@@ -6,6 +6,8 @@ import type { Version } from './version.ts';
 /** Converts values to bytes and back. */
 export interface ValueCodec {
   encode(value: unknown): Uint8Array;
+  /** Like `encode`, but faster, for the value of a `Stored`, which needs no validation. */
+  encodeStored(value: unknown): Uint8Array;
   /**
    * Decodes a value. Throws an `UnreadableValue` if the application's codec fails, or another error if the bytes are
    * malformed.

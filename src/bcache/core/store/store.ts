@@ -213,7 +213,7 @@ export class LocalStore {
       deadlineMs === Infinity ? 0 : Math.max(1, Math.round(deadlineMs + this.options.clusterOffset()));
     const expiresAtMs = isCounter(tags) ? expiryRange(decodeCounterTags(tags)).lastMs : valueExpiresAtMs;
     try {
-      const value = this.options.codec.encode(entries.storedAt(slot).value);
+      const value = this.options.codec.encodeStored(entries.storedAt(slot).value);
       return { kind: ChangeKind.set, space: space.name, key, ...version, expiresAtMs, graceMs, tags, value };
     } catch {
       return deletionRecord(ChangeKind.delete, space, key, version);
@@ -348,8 +348,8 @@ export class LocalStore {
   }
 
   /** Whether a value is small enough to be written. `admit` separately decides whether this node stores it. */
-  fits(key: string, value: Uint8Array): boolean {
-    return value.length + key.length <= this.maxEntryBytes;
+  fits(key: string, encodedBytes: number): boolean {
+    return encodedBytes + key.length <= this.maxEntryBytes;
   }
 
   /** Monotonic time at which the value of a record expires. */
