@@ -157,6 +157,6 @@ test('without peers, the size limit applies to the exact length of the encoding'
   const rows = [{ id: 300, name: 'Wrocław', at: new Date(0) }];
   const limit = 'k'.length + createCopier('freeze').encode(rows).length;
   await using cache = await createCache({ maxBytes: limit });
-  cache.set('k', rows);
+  cache.on('error', () => {}).set('k', rows);
   assert.throws(() => cache.set('k2', rows), { code: 'too-large' });
 });

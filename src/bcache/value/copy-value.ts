@@ -27,6 +27,8 @@ export interface CopyOptions {
   readonly freeze?: Freeze;
   /** Whether objects that would lose their methods are rejected. */
   readonly rejectsClasses?: boolean;
+  /** Whether the copy may share strings and binary data with the original, because the caller will not keep it. */
+  readonly isTemporary?: boolean;
   /** The property names of the cache that will hold the copy. */
   readonly shapes?: Shapes;
 }
@@ -73,6 +75,8 @@ class CopyPass {
   readonly #originals = new References();
   /** The copies, in the order of `#originals`. Each is registered before its parts are copied. */
   readonly #copies: object[] = [];
+  /** The prototype of the last instance that became a plain object. Rows repeat it, and checking it is slow. */
+  #plainPrototype: object | undefined;
   encodedBytes = 0;
   heapBytes = 0;
   hasInstances = false;
@@ -115,7 +119,7 @@ class CopyPass {
     const isNarrow = isLatin1(text);
     if (isNarrow) this.#count(taggedBytes(length), latin1Bytes(length));
     else this.#count(taggedBytes(wideTextBytes(text)), boxedBytes(2 * length));
-    return detachedAs(text, isNarrow ? 'latin1' : 'utf16le');
+    return this.#options.isTemporary ? text : detachedAs(text, isNarrow ? 'latin1' : 'utf16le');
   }
 
   #copyObject(value: object, depth: number): object {
@@ -145,6 +149,8 @@ class CopyPass {
       return this.#copyPlainObject(value, /* isBare */ true, depth);
     }
     if (ArrayBuffer.isView(value)) return this.#copyView(value, prototype);
+    if (prototype === this.#plainPrototype && Object.keys(value).length > 0)
+      return this.#copyPlainObject(value, false, depth);
     const type = builtInOf(value, prototype);
     if (type !== undefined) {
       if (type !== 'error') this.#checkClass(value, type === 'date' ? type : 'other');
@@ -153,6 +159,7 @@ class CopyPass {
     const description = describeHiddenData(value);
     if (description !== undefined) throw new Rejection(description);
     this.#checkClass(value, 'object');
+    this.#plainPrototype = prototype;
     return this.#copyPlainObject(value, false, depth);
   }
 
@@ -239,8 +246,11 @@ class CopyPass {
         this.#count(1, heap.regexp);
         return this.#registerMutable(new RegExp(this.#copyText(source), this.#copyText(flags)));
       }
-      case 'buffer':
-        return this.#registerMutable(this.#copyBytes(new Uint8Array(value as ArrayBuffer), 0));
+      case 'buffer': {
+        const bytes = new Uint8Array(value as ArrayBuffer);
+        this.#count(taggedBytes(bytes.length), heap.view + bytes.length);
+        return this.#registerMutable(bytes.slice().buffer);
+      }
       case 'error':
         return this.#copyError(value as Error, depth);
       case 'boxed': {
@@ -256,10 +266,11 @@ class CopyPass {
     }
   }
 
-  /** The data belongs to the instance, so it has its own references, and is not frozen. */
+  /** The data belongs to the instance, so it has its own references and memory, and is not frozen. */
   #copyInstance(valueClass: NamedClass, value: object, depth: number): object {
     this.hasInstances = true;
-    const inner = new CopyPass(this.#options, new Freezer(false));
+    const options = this.#options.isTemporary ? { ...this.#options, isTemporary: false } : this.#options;
+    const inner = new CopyPass(options, new Freezer(false));
     const instance = this.#register(buildInstance(valueClass, inner.copy(valueClass.encode(value), depth + 1)));
     // The name is not stored with the instance. Its data is the best available estimate of its fields.
     this.#count(1 + textBytes(valueClass.name) + inner.encodedBytes, heap.instance + inner.heapBytes);
@@ -272,14 +283,12 @@ class CopyPass {
     if (View === undefined) throw new Rejection(`a ${value.constructor.name}`);
     const isBuffer = Buffer.isBuffer(value);
     if (!isBuffer && prototype !== View.prototype) this.#checkClass(value, View === DataView ? 'other' : 'view');
+    const bytes = new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
     // The encoding has a byte for the kind, and another that marks a Buffer.
-    const bytes = this.#copyBytes(new Uint8Array(value.buffer, value.byteOffset, value.byteLength), isBuffer ? 2 : 1);
-    return this.#registerMutable(isBuffer ? Buffer.from(bytes) : new View(bytes));
-  }
-
-  #copyBytes(bytes: Uint8Array, headerBytes: number): ArrayBuffer {
-    this.#count(headerBytes + taggedBytes(bytes.length), heap.view + bytes.length);
-    return bytes.slice().buffer;
+    this.#count((isBuffer ? 2 : 1) + taggedBytes(bytes.length), heap.view + bytes.length);
+    if (this.#options.isTemporary) return this.#registerMutable(value);
+    const { buffer } = bytes.slice();
+    return this.#registerMutable(isBuffer ? Buffer.from(buffer) : new View(buffer));
   }
 
   #copyError(value: Error, depth: number): object {

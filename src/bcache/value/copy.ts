@@ -57,7 +57,7 @@ export function createCopier(mode: CopyMode, codec?: Codec, classes: Classes = b
   const freeze: Freeze = codec === undefined && (mode === 'freeze' ? 'immutable' : mode === 'share');
   const { toData, toStored, clone, draft } =
     codec === undefined ? plainConversion(mode, classes) : codecConversion(mode, codec, classes);
-  const copyOptions = { freeze, rejectsClasses, classes, shapes: meter.shapes };
+  const copyOptions = { freeze, rejectsClasses, classes, shapes: meter.shapes, isTemporary: mode === 'none' };
   const encode = (value: unknown): Uint8Array => encodeValue(toData(value), rejectsClasses, classes);
   return {
     clone,
@@ -67,20 +67,16 @@ export function createCopier(mode: CopyMode, codec?: Codec, classes: Classes = b
     decode: (bytes) => toStored(decodeValue(bytes, freeze, classes)),
     measure: (bytes) => meter.measure(bytes),
     prepare(original, needsBytes) {
-      const data = toData(original);
-      const copy = copyValue(data, copyOptions);
+      const copy = copyValue(toData(original), copyOptions);
       // An application's class may fail to encode the copy, for example a frozen one. The writer must learn of that now.
       const isEncoded = needsBytes || (copy.hasInstances && classes.hasOwn);
       // Encode first, because a codec may modify the copy.
       const bytes = isEncoded ? encodeBuilt(copy.value, copy.hasReferences, classes) : noBytes;
       const { size } = copy;
       const encodedBytes = isEncoded ? bytes.length : copy.encodedBytes;
-      if (mode !== 'none' && isObject(original)) {
-        const { value, cloneOnGet } = toStored(copy);
-        return { value, cloneOnGet, bytes, encodedBytes, size };
-      }
-      const value = typeof original !== 'string' ? original : data === original ? copy.value : detachedCopy(original);
-      return { value, cloneOnGet: false, bytes, encodedBytes, size };
+      const isCopyStored = mode !== 'none' && (codec === undefined || isObject(original));
+      const { value, cloneOnGet } = isCopyStored ? toStored(copy) : storeOriginal(original);
+      return { value, cloneOnGet, bytes, encodedBytes, size };
     },
   };
 }
@@ -119,6 +115,10 @@ function codecConversion(mode: CopyMode, codec: Codec, classes: Classes): Conver
   const clone = (value: unknown): unknown =>
     toStored(copyValue(codec.encode(value), { rejectsClasses: true, classes })).value;
   return { toData: (value) => codec.encode(value), toStored, clone, draft: clone };
+}
+
+function storeOriginal(value: unknown): Stored {
+  return { value: typeof value === 'string' ? detachedCopy(value) : value, cloneOnGet: false };
 }
 
 function isObject(value: unknown): boolean {

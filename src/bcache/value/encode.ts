@@ -10,7 +10,7 @@ import { ValueWriter } from './writer.ts';
 
 /** Encodes any value that `copyValue` accepts, and throws its errors. */
 export function encodeValue(value: unknown, rejectsClasses = false, classes: Classes = builtInClasses): Uint8Array {
-  const copy = copyValue(value, { rejectsClasses, classes });
+  const copy = copyValue(value, { rejectsClasses, classes, isTemporary: true });
   return encodeBuilt(copy.value, copy.hasReferences, classes);
 }
 
@@ -87,12 +87,16 @@ class Encoder extends ValueWriter {
   }
 
   #writePlainObject(value: Plain, isBare: boolean, childDepth: number): void {
-    const keys = Object.keys(value);
     this.tag(Tag.object);
-    this.varint(keys.length);
+    this.varint(Object.keys(value).length);
     if (isBare) this.padVarint();
-    for (const key of keys) {
-      this.text(key);
+    // Objects at different depths mostly have different names.
+    let position = childDepth * 40;
+    // In this form of loop, V8 reads the properties without looking up their names.
+    for (const key in value) {
+      // biome-ignore lint/suspicious/noPrototypeBuiltins: V8 removes this call, but not one of Object.hasOwn
+      if (!Object.prototype.hasOwnProperty.call(value, key)) continue;
+      this.name(key, position++);
       this.write(value[key], childDepth);
     }
   }
@@ -152,7 +156,7 @@ class Encoder extends ValueWriter {
     this.isExtended = true;
     this.tag(Tag.instance);
     this.text(valueClass.name);
-    const data = copyValue(valueClass.encode(value), { classes: this.#classes });
+    const data = copyValue(valueClass.encode(value), { classes: this.#classes, isTemporary: true });
     const references = this.#references;
     this.#references = data.hasReferences ? new References() : undefined;
     this.write(data.value, childDepth);

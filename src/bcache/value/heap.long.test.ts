@@ -27,6 +27,7 @@ const values: Readonly<Record<string, () => unknown>> = {
   'rows with dates': () => list(50, (id) => ({ id, email: `user${id}@example.com`, at: new Date(1.7e12 + id) })),
   'rows of 12 columns': () => list(20, () => row(12)),
   'rows of 25 columns': () => list(20, () => row(25)),
+  'rows of 25 columns without a prototype': () => list(20, () => Object.assign(Object.create(null), row(25))),
   'rows of 200 columns': () => row(200),
   'rows with optional columns': () =>
     list(20, () => Object.fromEntries(Object.entries(row(30)).filter(() => random.below(2)))),
@@ -42,10 +43,11 @@ const values: Readonly<Record<string, () => unknown>> = {
   'maps and sets': () => new Map(list(33, (id) => [id, new Set([id])])),
   buffers: () => list(50, () => Buffer.alloc(16)),
   errors: () => list(5, (id) => new Error(`error ${id}`)),
+  'substrings of long texts': () => list(20, (id) => `${id}`.padEnd(10_000, '.').slice(1, id % 2 ? 30 : 60)),
   'texts with one wide character': () => `${++lastId} €`.padEnd(5_000),
 };
 
-const inGate = ['rows with dates', 'small objects', 'integers', 'maps and sets', 'buffers'];
+const inGate = ['rows with dates', 'small objects', 'integers', 'maps and sets', 'buffers', 'substrings of long texts'];
 
 // All caches stay until the end. V8's background compiler can hold a closed one for any time, and it would be freed during
 // the next measurement. `node --concurrent-recompilation-delay=300` shows that.

@@ -3,21 +3,29 @@ import { Tag } from './tag.ts';
 const initialBytes = 64 * 1024;
 const maxRetainedBytes = 1024 * 1024;
 /** Shorter strings are copied in a loop, which avoids a call into Node.js. */
-const shortTextLength = 32;
+const shortTextLength = 20;
 /** UTF-8 needs at most three bytes for each UTF-16 code unit. */
 const maxBytesPerCodeUnit = 3;
 /** An upper bound for the tag and length that precede a string. */
 const maxTextHeaderBytes = 16;
+const nameSlots = 256;
 
 /** Writes the primitive parts of a value, as `tag.ts` describes them, into a growable buffer. */
 export class ValueWriter {
   #buffer = Buffer.allocUnsafe(initialBytes);
+  #view = viewOf(this.#buffer);
   #offset = 0;
+  /** The number of bytes of all previous values. */
+  #earlierBytes = 0;
+  /** Recently written property names. Their starts count from the first value, so that `reset` need not clear them. */
+  readonly #names = new Array<string>(nameSlots).fill('');
+  readonly #nameStarts = new Float64Array(nameSlots).fill(-1);
 
   /** Clears the buffer. */
   reset(): void {
+    this.#earlierBytes += this.#offset;
     this.#offset = 0;
-    if (this.#buffer.length > maxRetainedBytes) this.#buffer = Buffer.allocUnsafe(initialBytes);
+    if (this.#buffer.length > maxRetainedBytes) this.#use(Buffer.allocUnsafe(initialBytes));
   }
 
   /** Returns a copy of the bytes written so far. */
@@ -73,6 +81,29 @@ export class ValueWriter {
     this.#offset += this.#buffer.write(text, this.#offset, isWellFormed ? 'utf8' : 'utf16le');
   }
 
+  /**
+   * Like `text`, for a property name. If the previous name with this `position` was the same, as in the rows of a table,
+   * its bytes are copied, which is several times as fast as reading its characters.
+   */
+  name(name: string, position: number): void {
+    const slot = position % nameSlots;
+    const offset = this.#offset;
+    const start = this.#nameStarts[slot]! - this.#earlierBytes;
+    if (start >= 0 && this.#names[slot] === name) {
+      // The tag, the length and the characters. The loop may write up to three more bytes.
+      const bytes = 2 + name.length;
+      this.#reserve(bytes + 3);
+      const view = this.#view;
+      for (let i = 0; i < bytes; i += 4) view.setInt32(offset + i, view.getInt32(start + i, true), true);
+      this.#offset = offset + bytes;
+      return;
+    }
+    this.text(name);
+    if (name.length >= 0x80 || this.#buffer[offset] !== Tag.latin1) return;
+    this.#names[slot] = name;
+    this.#nameStarts[slot] = this.#earlierBytes + offset;
+  }
+
   /** Marks the last varint by padding it with a zero byte. That does not change its value, so older versions ignore it. */
   padVarint(): void {
     this.#buffer[this.#offset - 1]! |= 0x80;
@@ -96,7 +127,8 @@ export class ValueWriter {
 
   f64(value: number): void {
     this.#reserve(8);
-    this.#offset = this.#buffer.writeDoubleBE(value, this.#offset);
+    this.#view.setFloat64(this.#offset, value);
+    this.#offset += 8;
   }
 
   /** Writes a non-negative safe integer in LEB128: seven bits per byte, lowest first, in at most eight bytes. */
@@ -114,8 +146,17 @@ export class ValueWriter {
     if (requiredBytes <= this.#buffer.length) return;
     const newBuffer = Buffer.allocUnsafe(Math.max(requiredBytes, this.#buffer.length * 2));
     newBuffer.set(this.#buffer.subarray(0, this.#offset));
-    this.#buffer = newBuffer;
+    this.#use(newBuffer);
   }
+
+  #use(buffer: Buffer<ArrayBuffer>): void {
+    this.#buffer = buffer;
+    this.#view = viewOf(buffer);
+  }
+}
+
+function viewOf(buffer: Buffer): DataView {
+  return new DataView(buffer.buffer, buffer.byteOffset, buffer.length);
 }
 
 /** Whether a number is written as a varint, and not as a float. */
