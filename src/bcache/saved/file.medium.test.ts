@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { test } from 'node:test';
+import { promisify } from 'node:util';
 import { temporaryDirectory } from '#testing';
 import { writeChunks } from './file.ts';
 
@@ -71,4 +73,14 @@ test('a discarded save does not let another old save replace the newest', async 
   const third = writeChunks(path, chunksOf('third'));
   await second;
   assert.match(await readFile(path, 'latin1'), /third/);
+});
+
+test("a file is saved under Node's permission model, which denies fsync", async () => {
+  const path = join(root, 'permitted');
+  const program = `import { writeChunks } from ${JSON.stringify(import.meta.resolve('./file.ts'))};
+    await writeChunks(process.argv[1], [Buffer.from('content')]);`;
+  const flags = ['--permission', '--allow-fs-read=*', `--allow-fs-write=${root}`, '--input-type=module'];
+  // Collecting coverage would need another permission.
+  await promisify(execFile)(process.execPath, [...flags, '-e', program, path], { env: { NODE_V8_COVERAGE: '' } });
+  assert.match(await readFile(path, 'latin1'), /content/);
 });

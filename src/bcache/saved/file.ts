@@ -1,5 +1,5 @@
 import { randomInt } from 'node:crypto';
-import { type FileHandle, open, rename, rm } from 'node:fs/promises';
+import { constants, type FileHandle, open, rename, rm } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { syncFile } from '#base/sync-file';
@@ -44,17 +44,19 @@ export async function writeChunks(path: string, chunks: AsyncIterable<Uint8Array
   writesByPath.set(absolutePath, writes);
   const writeNumber = ++writes.startedCount;
   try {
-    const file = await open(temporaryPath, 'wx', 0o600);
+    // Node's permission model denies fsync, so there each write waits for the disk.
+    const canSync = process.permission === undefined;
+    const { O_WRONLY, O_CREAT, O_EXCL, O_SYNC } = constants;
+    const file = await open(temporaryPath, canSync ? 'wx' : O_WRONLY | O_CREAT | O_EXCL | O_SYNC, 0o600);
     try {
       await file.appendFile(magic);
       let count = 0;
       for await (const chunk of chunks) {
-        await file.appendFile(encodeHeader(chunk.length, crc32(chunk)));
-        await file.appendFile(chunk);
+        await file.appendFile(Buffer.concat([encodeHeader(chunk.length, crc32(chunk)), chunk]));
         count++;
       }
       await file.appendFile(encodeHeader(0, count));
-      await syncFile(file);
+      if (canSync) await syncFile(file);
     } finally {
       await file.close();
     }
