@@ -14,8 +14,9 @@ import type { Version } from '../record/version.ts';
 import { Budgets } from './budgets.ts';
 import type { EntriesOptions, Removal } from './entries-options.ts';
 import { Extras } from './extras.ts';
+import { OriginNames } from './origin-names.ts';
 import { cloneBit, extraBit, partialBit, policyMask, Slots } from './slots.ts';
-import { OriginNames, type Space } from './space.ts';
+import type { Space } from './space.ts';
 
 const noExtra: Extra = { dot: 0, graceMs: 0, tags: noTags, fillMs: 0 };
 /** `Slots.owners` packs two IDs: `origin * spaceIdCount + namespace`. The origin is the node that wrote the value. */

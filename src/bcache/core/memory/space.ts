@@ -1,10 +1,11 @@
-// A node's local state for one namespace: its keys and tombstones.
+// A node's local state for one namespace: its keys and tombstones. The core calls a namespace a space, because
+// `Namespace` is the public class through which the application uses it.
 //
-// Example: a clears the namespace `users`. b removes its users, and remembers the deletion once for the namespace, not
-// for each key.
+// Example: in a cluster of the nodes a and b, a clears the namespace `users`. When that change arrives, b removes its
+// keys of `users`, and keeps one tombstone for the whole namespace instead of one for each key.
 
 import type { Floor } from '../record/counter.ts';
-import { rankOf, type Tombstone } from '../record/version.ts';
+import type { Tombstone } from '../record/version.ts';
 import type { Budget } from './budget.ts';
 import type { KeyIndex } from './key-index.ts';
 import { Prefixes } from './prefixes.ts';
@@ -64,47 +65,4 @@ export class Space implements SpaceCounters {
 /** Returns an identifier for a key that is unique across namespaces. */
 export function fullKey(space: string, key: string): string {
   return `${space}\0${key}`;
-}
-
-/** Interns the names of origins (writing nodes) as small numbers for entries to store. Unused numbers are recycled. */
-export class OriginNames {
-  readonly #names: (string | undefined)[] = [];
-  readonly #ranks: number[] = [];
-  readonly #ids = new Map<string, number>();
-  readonly #free: number[] = [];
-
-  get size(): number {
-    return this.#ids.size;
-  }
-
-  /** Returns a name's number, assigning one if the name is new. */
-  intern(name: string): number {
-    let id = this.#ids.get(name);
-    if (id === undefined) {
-      id = this.#free.pop() ?? this.#names.length;
-      this.#names[id] = name;
-      this.#ranks[id] = rankOf(name);
-      this.#ids.set(name, id);
-    }
-    return id;
-  }
-
-  name(id: number): string {
-    return this.#names[id]!;
-  }
-
-  /** Returns the name's hash, which breaks ties between concurrent writes. */
-  rank(id: number): number {
-    return this.#ranks[id]!;
-  }
-
-  /** Drops all names whose numbers are not in `used`. */
-  retain(used: ReadonlySet<number>): void {
-    for (const [name, id] of this.#ids) {
-      if (used.has(id)) continue;
-      this.#ids.delete(name);
-      this.#names[id] = undefined;
-      this.#free.push(id);
-    }
-  }
 }
