@@ -1,31 +1,20 @@
-import { ArgumentError, redactKey } from '#base';
+import { redactKey } from '#base';
 import { deletionRecord } from '../core/deletions/deletions.ts';
 import { keyHash } from '../core/deletions/hashed-tombstones.ts';
 import type { Space } from '../core/memory/space.ts';
-import { type Change, ChangeKind, maxTags, noTags, prefixTag } from '../core/record/change.ts';
-import {
-  addToPart,
-  type Counter,
-  decodeCounterTags,
-  encodeCounterTags,
-  expiryRange,
-  isCounter,
-  mergeCounters,
-  partId,
-  totalOf,
-  withoutExpiredParts,
-} from '../core/record/counter.ts';
+import { type Change, ChangeKind, noTags, prefixTag } from '../core/record/change.ts';
+import { isCounter } from '../core/record/counter.ts';
 import { type Stored, sizeOf, UnreadableValue } from '../core/record/entry.ts';
 import { Suspensions, shiftExpiry, withLag, withoutLag } from '../core/record/suspensions.ts';
-import { compareVersions, rankOf, type Version } from '../core/record/version.ts';
+import type { Version } from '../core/record/version.ts';
 import { Replicator } from '../core/replication/replicator.ts';
-import { toCounter } from '../core/store/counters.ts';
 import { merge, type Source } from '../core/store/merge.ts';
 import { LocalStore } from '../core/store/store.ts';
 import { CacheError } from '../errors.ts';
 import { createPolicy } from '../eviction/policies.ts';
 import { type Copier, createCopier, type PreparedValue } from '../value/copy.ts';
 import { detachedCopy } from '../value/own-text.ts';
+import { Counting } from './counting.ts';
 import type { Mark } from './mark.ts';
 import type { ReplicaOptions } from './replica-options.ts';
 
@@ -56,15 +45,6 @@ const noFillMs = 0;
 /** A duration above 0 marks a value as this node's fill, which it may have to withdraw (`withdraw.ts`). */
 export const minFillMs = 1e-6;
 
-/** Maximum number of parts of a counter. A record has space for 1,024 tags. */
-const maxParts = 500;
-
-/**
- * A node writes its increments to the second tier within this time. Until then, a counter read from there may be
- * missing some.
- */
-const tierWriteDelayMs = 10_000;
-
 /**
  * A node's values and replication state, with no clocks, sockets or timers. The driver or a simulation supplies the
  * time and executes the effects that `replicator.take()` returns. Fields are private so that serializers cannot expose
@@ -81,6 +61,7 @@ export class Replica {
   readonly #store: LocalStore;
   readonly #replicator: Replicator;
   readonly #copier: Copier;
+  readonly #counting: Counting;
   readonly #isShared: boolean;
   readonly #onWrite: ((change: Change) => void) | undefined;
   readonly #suspensions = new Suspensions();
@@ -102,6 +83,17 @@ export class Replica {
       clusterOffset: () => this.replicator.nowMs - this.#monotonicMs,
     });
     this.#replicator = new Replicator({ ...options, store: this.store });
+    this.#counting = new Counting({
+      store: this.store,
+      replicator: this.replicator,
+      encode: (total) => this.copier.encode(total),
+      decode: (bytes) => this.#decode(bytes),
+      announce: (change) => {
+        this.#onWrite?.(change);
+        if (this.#isShared) this.replicator.publish(change);
+      },
+      mergeAndPublish: (change) => this.#mergeAndPublish(change),
+    });
     if (options.isShared) this.store.deletions.hashedTombstones.keepOverflow();
   }
 
@@ -302,58 +294,9 @@ export class Replica {
     }
   }
 
-  /**
-   * Adds to a counter and returns its total. The counter starts from the key's current number, or from 0, and `ttlMs`
-   * applies only to a new counter. Returns undefined and changes nothing if the key holds a non-numeric value or the
-   * total would leave the safe integer range.
-   */
+  /** Adds to a counter and returns its total, as `Counting.increment` describes. */
   increment(space: Space, key: string, by: number, ttlMs: number): number | undefined {
-    const state = this.store.counters.read(space, key);
-    if (state === undefined) return undefined;
-    const { replicator } = this;
-    const stamp = replicator.stamp();
-    const isNew = state.counter.parts.size === 0;
-    const newExpiresAtMs = ttlMs === Infinity ? 0 : Math.max(1, Math.ceil(replicator.nowMs + ttlMs));
-    const partExpiresAtMs = isNew ? newExpiresAtMs : expiryRange(state.counter).lastMs;
-    const rank = rankOf(replicator.origin);
-    // If there are too many parts, replace them all with a single part that holds their sum.
-    const shouldCompact = state.counter.parts.size >= maxParts;
-    const counter = shouldCompact ? { floor: { stamp, rank }, parts: new Map() } : state.counter;
-    const compactedTotal = shouldCompact ? totalOf(state.counter) : 0;
-    // Each node adds to its own part of a counter, identified by the stamp at which it began and the node's rank.
-    const hasOwnPart = !shouldCompact && state.counter.parts.has(partId(state.begun, rank));
-    const partStartStamp = hasOwnPart ? state.begun : stamp;
-    const updatedCounter = addToPart(
-      counter,
-      partId(partStartStamp, rank),
-      by + compactedTotal,
-      stamp,
-      partExpiresAtMs,
-    );
-    const total = totalOf(updatedCounter);
-    if (!(Math.abs(total) <= Number.MAX_SAFE_INTEGER)) return undefined;
-    const version = {
-      stamp,
-      dot: stamp,
-      origin: replicator.origin,
-      tags: encodeCounterTags(updatedCounter, state.tags),
-    };
-    const record = { kind: ChangeKind.set, space: space.name, key: detachedCopy(key), ...version };
-    const change = {
-      ...record,
-      expiresAtMs: expiryRange(updatedCounter).lastMs,
-      graceMs: 0,
-      value: this.copier.encode(total),
-    };
-    if (change.tags.length > maxTags)
-      throw new ArgumentError(
-        `cannot increment '${redactKey(key)}', because its tags and partial counts exceed the limit of ${maxTags}; set it with fewer tags`,
-      );
-    this.store.requireRoomFor(space);
-    this.store.counters.write(space, change, updatedCounter, partStartStamp);
-    this.#onWrite?.(change);
-    if (this.#isShared) replicator.publish(change);
-    return total;
+    return this.#counting.increment(space, key, by, ttlMs);
   }
 
   /** Deletes a key on all nodes. Returns whether this node held a fresh value. */
@@ -365,12 +308,9 @@ export class Replica {
 
   /** Restores a record from the second tier and returns its value, or undefined if a newer version is known. */
   recover(record: Change): Stored | undefined {
-    const { entries, counters } = this.store;
     this.replicator.observe(record.dot);
-    const slot = entries.findFresh(this.store.space(record.space), record.key);
-    const counter = isCounter(record.tags) || (slot >= 0 && counters.has(slot)) ? this.#counterOf(record) : undefined;
-    if (counter !== undefined)
-      return this.#recoverCounter({ ...record, tags: encodeCounterTags(counter, record.tags) });
+    const counterRecord = this.#counting.asCounterRecord(record);
+    if (counterRecord !== undefined) return this.#counting.recover(counterRecord);
     const stored = this.store.recover(record);
     // In `invalidate` mode, a fill or renewal never becomes an update, so no flush must wait for it.
     const isUpdate = record.dot === record.stamp || this.store.space(record.space).mode === 'replicate';
@@ -379,45 +319,9 @@ export class Replica {
     return stored;
   }
 
-  /**
-   * Interprets a record as a counter. A plain number also qualifies, and so does a deletion, which has only a floor.
-   * Returns undefined for other values.
-   */
-  #counterOf(record: Change): Counter | undefined {
-    if (isCounter(record.tags)) return decodeCounterTags(record.tags);
-    if (record.kind === ChangeKind.delete) return toCounter({ ...record, value: undefined });
-    const value = record.value.length > 0 ? this.#decode(record.value)?.value : undefined;
-    return typeof value === 'number' ? toCounter({ ...record, value }) : undefined;
-  }
-
   /** Merges the parts of two counter records for the same key. */
   joinCounters(change: Change, other: Change): Change {
-    const otherCounter = this.#counterOf(other);
-    if (otherCounter === undefined) return change;
-    const newer = compareVersions(change, other) < 0 ? other : change;
-    const counter = withoutExpiredParts(
-      mergeCounters(decodeCounterTags(change.tags), otherCounter),
-      this.replicator.nowMs,
-    );
-    const tags = encodeCounterTags(counter, [...new Set([...change.tags, ...other.tags])]);
-    return {
-      ...newer,
-      kind: ChangeKind.set,
-      tags,
-      value: this.copier.encode(totalOf(counter)),
-      expiresAtMs: expiryRange(counter).lastMs,
-    };
-  }
-
-  /** Merges a counter's parts from the second tier, and replicates them. */
-  #recoverCounter(record: Change): Stored | undefined {
-    const { entries } = this.store;
-    this.#mergeAndPublish({ ...record, dot: this.replicator.stamp(), origin: this.replicator.origin });
-    const slot = entries.findFresh(this.store.space(record.space), record.key);
-    if (slot < 0) return undefined;
-    // Mark the counter as having all its parts, unless peers may still be writing theirs to the second tier.
-    entries.complete(slot, this.replicator.hasPeers ? tierWriteDelayMs : 0);
-    return entries.storedAt(slot);
+    return this.#counting.join(change, other);
   }
 
   /**
