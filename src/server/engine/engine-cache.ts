@@ -20,8 +20,6 @@ import {
 } from '#protocol/commands';
 import { slotOf } from '#redis';
 import { maxReadBytes, readLimitError } from '#state';
-import type { RequestTarget } from '../group/request-gate.ts';
-import type { AbandonedWrites } from '../health/abandoned-writes.ts';
 import { forwardResult } from '../log/write-receiver.ts';
 import type { EngineLink } from './engine-link.ts';
 import { hasEngineCode } from './faults.ts';
@@ -41,27 +39,27 @@ const unreservedBytes = 1_048_576;
 /** Number of keys that a multi-key read requests from the engine concurrently. */
 const readConcurrency = 256;
 
+/** Delays or rejects the write of a client that may have given up. See the server's `AbandonedWrites`. */
+interface WriteScreen {
+  screen(caller: RequestOptions['caller'], submittedAtMs: number): Promise<void> | undefined;
+}
+
 /**
  * Runs client commands on the engine, an external Redis-compatible server that holds the data. Each value is stored
  * unchanged under its key, so that the engine's other clients can read it. Media types and the replies that deduplicate
  * retries are stored under separate keys.
  */
-export class EngineCache implements CommandHandler, RequestTarget {
+export class EngineCache implements CommandHandler {
   readonly #link: EngineLink;
   readonly #clock: Clock;
-  readonly #abandonedWrites: Pick<AbandonedWrites, 'screen'> | undefined;
+  readonly #abandonedWrites: WriteScreen | undefined;
   readonly servers: () => readonly ServerInfo[];
 
   #pendingWrites = 0;
   /** The size of the values whose writes have not completed. */
   pendingBytes = 0;
 
-  constructor(
-    link: EngineLink,
-    clock: Clock,
-    servers: () => readonly ServerInfo[],
-    abandonedWrites?: Pick<AbandonedWrites, 'screen'>,
-  ) {
+  constructor(link: EngineLink, clock: Clock, servers: () => readonly ServerInfo[], abandonedWrites?: WriteScreen) {
     this.#abandonedWrites = abandonedWrites;
     this.#link = link;
     this.#clock = clock;

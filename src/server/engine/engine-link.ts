@@ -1,9 +1,9 @@
 import { inTime, pause } from '#base';
-import type { InputGuard } from '../security/input-guard.ts';
 import { classifyError, hasEngineCode } from './faults.ts';
 import type { EngineScript } from './scripts.ts';
 import { EngineClient, type EngineClientOptions, type EngineRequest } from './wire/client.ts';
 import type { LaneKind } from './wire/connection.ts';
+import type { Guard } from './wire/listener.ts';
 import { EngineListener } from './wire/listener.ts';
 import type { EngineNode } from './wire/node.ts';
 import type { EngineArguments, EngineReply } from './wire/reply.ts';
@@ -32,7 +32,7 @@ export class EngineLink {
   readonly client: EngineClient;
   readonly listener: EngineListener;
 
-  constructor(options: EngineClientOptions, guard: InputGuard) {
+  constructor(options: EngineClientOptions, guard: Guard) {
     this.#options = options;
     this.client = new EngineClient(options);
     this.listener = new EngineListener(this.client.discovery, this.client.connectionOptions, guard);

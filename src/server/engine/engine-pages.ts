@@ -1,6 +1,5 @@
 import { createHash } from 'node:crypto';
 import { DcacheError, type FoundKey } from '#protocol/commands';
-import type { KeyPage, KeyScan } from '../api/key-pages.ts';
 import type { EngineLink, EnginePrimary } from './engine-link.ts';
 import { internalKeyPrefix, revisionFromDigest } from './names.ts';
 import { metadataScript } from './scripts.ts';
@@ -14,7 +13,7 @@ const maxScanCount = 1_000;
 const internalPrefix = Buffer.from(internalKeyPrefix);
 
 /** Lists keys by prefix, scanning the engine's servers in turn. A cursor is valid on every dcache node. */
-export class EnginePages implements KeyScan {
+export class EnginePages {
   readonly #link: EngineLink;
   readonly #nowMs: () => number;
 
@@ -24,7 +23,11 @@ export class EnginePages implements KeyScan {
   }
 
   /** Returns up to `limit` keys. Pass an empty cursor to start. The last page returns an empty cursor. */
-  async page(prefix: Uint8Array, cursor: string, limit: number): Promise<KeyPage> {
+  async page(
+    prefix: Uint8Array,
+    cursor: string,
+    limit: number,
+  ): Promise<{ keys: readonly FoundKey[]; cursor: string }> {
     const nodes = cursor === '' ? await this.#link.currentPrimaries() : this.#link.primaries();
     let { engineCursor, node, returned } = parseCursor(cursor, nodes);
     const pageKeys: Uint8Array[] = [];

@@ -1,5 +1,4 @@
 import { pause } from '#base';
-import type { InputGuard } from '../../security/input-guard.ts';
 import { classifyError } from '../faults.ts';
 import { type ConnectionOptions, EngineConnection } from './connection.ts';
 import type { EngineDiscovery } from './discovery.ts';
@@ -36,6 +35,11 @@ const commandByMessageType: Readonly<Record<string, SubscribeCommand>> = {
   smessage: 'ssubscribe',
 };
 
+/** Keeps an exception that a message causes from stopping the node. */
+export interface Guard {
+  run(source: 'peer message', handle: () => void): void;
+}
+
 /**
  * Maintains subscriptions on the engine, restoring them after a connection failure or slot migration. Each server sends
  * only its own keyspace notifications, so those subscriptions go to all primaries.
@@ -43,7 +47,7 @@ const commandByMessageType: Readonly<Record<string, SubscribeCommand>> = {
 export class EngineListener {
   readonly #discovery: EngineDiscovery;
   readonly #options: ConnectionOptions;
-  readonly #guard: InputGuard;
+  readonly #guard: Guard;
   /** Keyed by subscription ID, which is `<command> <name>`. */
   readonly #subscriptions = new Map<string, Subscription>();
   readonly #subscribersByNode = new Map<EngineNode, Promise<Subscriber>>();
@@ -56,7 +60,7 @@ export class EngineListener {
   #needsRepair = false;
 
   /** `guard` catches exceptions from message handlers, because any client of the engine can send messages. */
-  constructor(discovery: EngineDiscovery, options: ConnectionOptions, guard: InputGuard) {
+  constructor(discovery: EngineDiscovery, options: ConnectionOptions, guard: Guard) {
     this.#guard = guard;
     this.#discovery = discovery;
     this.#options = options;

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { RaftStatus } from '#raft';
-import { isReady } from './status.ts';
+import { turn } from '#testing';
+import { createReadinessCheck, isReady } from './readiness.ts';
 
 const confState = { voters: [1, 2], learners: [3], votersOutgoing: [], learnersNext: [], autoLeave: false };
 const yes = (): boolean => true;
@@ -36,4 +37,25 @@ test('a learner is ready when it has caught up, unless it will become a voter', 
     false,
   );
   assert.equal(isReady(raft({ id: 3 }), false, true, yes), true, 'a ready node still serves clients when it is needed');
+});
+
+test('a follower that has applied all that it has is ready only after a read has succeeded in time', async () => {
+  const confState = { voters: [1], learners: [2], votersOutgoing: [] };
+  const gossip = [{ raftId: 1, status: 'alive' }];
+  let nowMs = 0;
+  const log = { isLeader: false, readBarrier: (): Promise<unknown> => Promise.reject(new Error('timeout')) };
+  const group = {
+    log,
+    status: () => ({ id: 2, leader: 1, isReadable: true, appliedIndex: 5, commitIndex: 5, confState }),
+    membership: { observeVoters: () => ({ selfId: 2, leader: 1, confState, gossip, ensureConnected: () => true }) },
+  };
+  const isReady = createReadinessCheck(group as never, () => true, { monotonicMs: () => nowMs } as never);
+  for (const readMs of [60_000, 10, 10]) {
+    assert.equal(isReady(), false);
+    await turn();
+    log.readBarrier = async () => {
+      nowMs += readMs;
+    };
+  }
+  assert.equal(isReady(), true);
 });
