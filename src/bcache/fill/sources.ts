@@ -379,8 +379,8 @@ export class Sources {
     version: Version,
   ): PreparedValue | Uncacheable {
     try {
-      // `hold` only encodes and copies the value. It does not store it.
-      return this.#host.replica.hold(key, value);
+      // `hold` only prepares the value. It does not store it.
+      return this.#host.replica.hold(space, key, value);
     } catch (error) {
       const { replica } = this.#host;
       const isTooLarge = error instanceof CacheError && error.code === 'too-large';

@@ -5,7 +5,6 @@ import type { Space } from '../core/memory/space.ts';
 import { type Change, ChangeKind, noTags, prefixTag } from '../core/record/change.ts';
 import { isCounter } from '../core/record/counter.ts';
 import { type Stored, sizeOf, UnreadableValue } from '../core/record/entry.ts';
-import { Suspensions, shiftExpiry, withLag, withoutLag } from '../core/record/suspensions.ts';
 import type { Version } from '../core/record/version.ts';
 import { Replicator } from '../core/replication/replicator.ts';
 import { merge, type Source } from '../core/store/merge.ts';
@@ -14,6 +13,7 @@ import { CacheError } from '../errors.ts';
 import { createPolicy } from '../eviction/policies.ts';
 import { type Copier, createCopier, type PreparedValue } from '../value/copy.ts';
 import { detachedCopy } from '../value/own-text.ts';
+import { Aging } from './aging.ts';
 import { Counting } from './counting.ts';
 import type { Mark } from './mark.ts';
 import type { ReplicaOptions } from './replica-options.ts';
@@ -54,8 +54,7 @@ export const minFillMs = 1e-6;
  * issued. They differ for a fill, which is stamped when its filler starts, and for a record that is issued again.
  *
  * The origin of a record is the run of the node that wrote it. A fill loads a value by running the `getOrSet` callback,
- * the filler. The second tier is the external store behind the cache. This class is exported, so its public members
- * keep their released names.
+ * the filler. The second tier is the external store behind the cache.
  */
 export class Replica {
   readonly #store: LocalStore;
@@ -64,10 +63,8 @@ export class Replica {
   readonly #counting: Counting;
   readonly #isShared: boolean;
   readonly #onWrite: ((change: Change) => void) | undefined;
-  readonly #suspensions = new Suspensions();
+  readonly #aging: Aging;
   #monotonicMs = 0;
-  #wallMs = 0;
-  #suspendedMs = 0;
 
   constructor(options: ReplicaOptions) {
     this.#copier = createCopier(options.copy, options.codec, options.valueClasses);
@@ -83,6 +80,7 @@ export class Replica {
       clusterOffset: () => this.replicator.nowMs - this.#monotonicMs,
     });
     this.#replicator = new Replicator({ ...options, store: this.store });
+    this.#aging = new Aging(this.replicator);
     this.#counting = new Counting({
       store: this.store,
       replicator: this.replicator,
@@ -105,6 +103,10 @@ export class Replica {
     return this.#replicator;
   }
 
+  get aging(): Aging {
+    return this.#aging;
+  }
+
   get copier(): Copier {
     return this.#copier;
   }
@@ -114,38 +116,8 @@ export class Replica {
    * has been suspended.
    */
   advance(wallMs: number, monotonicMs: number, suspendedMs = 0): void {
-    // If the machine was suspended since the last call, capture the clock offset from before the suspension.
-    const offsetMs = suspendedMs > this.#suspendedMs ? this.replicator.nowMs - this.#monotonicMs : undefined;
     this.#monotonicMs = monotonicMs;
-    this.#wallMs = wallMs;
-    this.#suspendedMs = suspendedMs;
-    this.replicator.advance(wallMs, monotonicMs, suspendedMs);
-    if (offsetMs !== undefined) this.#suspensions.add(this.replicator.stamp(), offsetMs);
-  }
-
-  /**
-   * Shortens the TTL of a record from a file or the second tier to account for suspensions of the machine. Returns
-   * undefined if the TTL was shortened and the grace period has passed. Other expired records are returned, so the
-   * caller must still check for expiry.
-   */
-  aged(stored: Change): Change | undefined {
-    const { nowMs } = this.replicator;
-    // Use the clock lag that `toStored` noted in the record if possible, or else the suspensions of this node.
-    const record = withoutLag(stored, Math.max(0, this.#wallMs - nowMs), nowMs) ?? this.shortened(stored);
-    // Drop only records that the adjustment has shortened. The callers handle ordinary expiry.
-    return record.expiresAtMs >= stored.expiresAtMs || record.expiresAtMs + record.graceMs > nowMs ? record : undefined;
-  }
-
-  /** Returns the record with its TTL reduced by the time spent suspended since it was issued. */
-  shortened(record: Change): Change {
-    const offsetMs = this.replicator.nowMs - this.#monotonicMs;
-    const missedMs = record.expiresAtMs === 0 ? 0 : this.#suspensions.missedMs(record, offsetMs);
-    return missedMs === 0 ? record : shiftExpiry(record, -missedMs);
-  }
-
-  /** Prepares a record for a file or the second tier by noting any clock lag. Its TTL must already be up to date. */
-  toStored(record: Change): Change {
-    return this.#suspendedMs === 0 ? record : withLag(record, this.#wallMs - this.replicator.nowMs);
+    this.#aging.advance(wallMs, monotonicMs, suspendedMs);
   }
 
   tick(): void {
@@ -155,19 +127,19 @@ export class Replica {
 
   /**
    * Prepares a value for storing, but does not store it: copies it as the `copy` option requires, and encodes it if a
-   * peer or the second tier may need it. Throws a `CacheError` if it cannot be cached or is too large.
+   * peer or the second tier needs it. Throws a `CacheError` if it cannot be cached or is too large.
    */
-  hold(
-    key: string,
-    value: unknown,
-    needsBytes: boolean = this.#isShared || this.#onWrite !== undefined,
-  ): PreparedValue {
+  hold(space: Space, key: string, value: unknown, needsBytes: boolean = this.#sendsValues(space)): PreparedValue {
     const prepared = this.copier.prepare(value, needsBytes);
     if (this.store.fits(key, prepared.encodedBytes)) return prepared;
     throw new CacheError(
       'too-large',
       `the value of '${redactKey(key)}' is ${prepared.encodedBytes} bytes; the limit is ${this.store.maxEntryBytes}`,
     );
+  }
+
+  #sendsValues(space: Space): boolean {
+    return this.#onWrite !== undefined || (this.#isShared && space.mode === 'replicate');
   }
 
   /** Completes a value that already has an encoding. */
@@ -179,7 +151,7 @@ export class Replica {
    * Stores and publishes a value. Throws a `CacheError`, and changes nothing, if it cannot be encoded or is too large.
    */
   set(space: Space, key: string, value: unknown, options: WriteOptions): void {
-    const cacheValue = this.hold(key, value);
+    const cacheValue = this.hold(space, key, value);
     this.store.requireRoomFor(space);
     const stamp = this.replicator.stamp();
     this.#putAndPublish(
@@ -194,7 +166,7 @@ export class Replica {
 
   /** Like `set`, but stores the value as a fill that began at `mark`, so that every later change of the key wins. */
   setSince(space: Space, key: string, value: unknown, options: WriteOptions, mark: Mark): void {
-    const cacheValue = this.hold(key, value);
+    const cacheValue = this.hold(space, key, value);
     this.store.requireRoomFor(space);
     const { deletions, entries } = this.store;
     if (deletions.mayHaveLearnedAfter(mark.sequence, mark.atMs, space, key, options.tags ?? noTags)) return;
@@ -230,7 +202,7 @@ export class Replica {
    * written, deleted or invalidated, in which case that change wins on every node.
    */
   fill(space: Space, key: string, value: unknown, options: WriteOptions, startStamp: number, fillMs: number): boolean {
-    return this.fillHeld(space, key, this.hold(key, value), options, startStamp, fillMs);
+    return this.fillHeld(space, key, this.hold(space, key, value), options, startStamp, fillMs);
   }
 
   /** Like `fill`, for a value that `hold` has already prepared. */
@@ -330,7 +302,7 @@ export class Replica {
    */
   restore(savedRecord: Change): boolean {
     this.replicator.observe(savedRecord.dot);
-    const record = this.aged(savedRecord);
+    const record = this.#aging.aged(savedRecord);
     if (!record) return false;
     const space = this.store.space(record.space);
     if (space.mode !== 'replicate') return false;

@@ -99,7 +99,7 @@ export class Saver {
     // Reduce the TTL of counters by the time that the machine was suspended. Other values derive their expiry from
     // their deadline, which already accounts for that time.
     const toStored = (record: Change): Change =>
-      replica.toStored(isCounter(record.tags) ? replica.shortened(record) : record);
+      replica.aging.toStored(isCounter(record.tags) ? replica.aging.shortened(record) : record);
     for (;;) {
       this.#checkOpen();
       this.#host.advance();

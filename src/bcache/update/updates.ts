@@ -107,7 +107,7 @@ export class Updates {
         const value = await flight.race(activities.run(flight, async () => updater(draft)));
         if (value === undefined && draft !== undefined) this.#checkDraft(key, current.value, draft);
         // `hold` encodes and copies the value without storing it.
-        const newValue = value === undefined ? undefined : replica.hold(key, value, /* needsBytes */ true);
+        const newValue = value === undefined ? undefined : replica.hold(space, key, value, /* needsBytes */ true);
         const record = this.#createRecord(update, current, newValue, lock.stamp);
         const isWritten = await flight.race(coordinator.write(lock, record, timeoutMs));
         if (isWritten === true) return newValue;
