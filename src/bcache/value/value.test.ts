@@ -186,4 +186,5 @@ test('an object whose data is not in its properties is refused with its path; in
     }
   }
   assert.deepEqual(roundTrip([new Nothing(), new Named()]), [{}, { name: 'x' }]);
+  assert.throws(() => encodeValue([new Named(), Object.create(Named.prototype)]), /at \[1\] is a Named, whose data/);
 });
