@@ -96,6 +96,12 @@ export function addProperty(object: Plain, key: string, value: unknown, index: n
   else object[key] = value;
 }
 
+/** Like `Object.hasOwn`, but V8 removes this check from a `for...in` loop. */
+export function isOwn(object: object, key: string): boolean {
+  // biome-ignore lint/suspicious/noPrototypeBuiltins: see above
+  return Object.prototype.hasOwnProperty.call(object, key);
+}
+
 export function defineProperty(object: object, key: string, value: unknown, enumerable: boolean): void {
   Object.defineProperty(object, key, { value, enumerable, writable: true, configurable: true });
 }

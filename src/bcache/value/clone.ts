@@ -1,4 +1,4 @@
-import { newBareObject, type Plain } from './build.ts';
+import { isOwn, newBareObject, type Plain } from './build.ts';
 import { buildInstance, builtInClasses, type Classes, type NamedClass } from './classes.ts';
 import { copyValue } from './copy-value.ts';
 import type { ViewConstructor } from './tag.ts';
@@ -61,7 +61,7 @@ class Cloner {
     const copy: Record<string, unknown> = this.#register(value, { ...value });
     for (const key in copy) {
       const item = copy[key];
-      if (typeof item === 'object' && item !== null && Object.hasOwn(copy, key)) copy[key] = this.clone(item);
+      if (typeof item === 'object' && item !== null && isOwn(copy, key)) copy[key] = this.clone(item);
     }
     return this.#shouldFreeze ? Object.freeze(copy) : copy;
   }

@@ -1,6 +1,6 @@
 import { unreachable } from '#base';
 import { extendedFormat } from '../core/record/entry.ts';
-import type { Plain } from './build.ts';
+import { isOwn, type Plain } from './build.ts';
 import { type BuiltIn, builtInOf, fieldsOf, isEnumerable, viewKindOf } from './class.ts';
 import { builtInClasses, type Classes, type NamedClass } from './classes.ts';
 import { copyValue } from './copy-value.ts';
@@ -94,8 +94,7 @@ class Encoder extends ValueWriter {
     let position = childDepth * 40;
     // In this form of loop, V8 reads the properties without looking up their names.
     for (const key in value) {
-      // biome-ignore lint/suspicious/noPrototypeBuiltins: V8 removes this call, but not one of Object.hasOwn
-      if (!Object.prototype.hasOwnProperty.call(value, key)) continue;
+      if (!isOwn(value, key)) continue;
       this.name(key, position++);
       this.write(value[key], childDepth);
     }
