@@ -62,7 +62,9 @@ const { part } = fc.letrec((tie) => {
       entries.map((pairs) => [new Map(pairs), new Set(pairs.flat())]),
       tie('part').map((item) => [new Box([item, item]), item, new Sealed(item), item]),
       tie('part').map((item) => Object.defineProperty({ [Symbol()]: 1 }, 'got', { get: () => item, enumerable: true })),
-      tie('part').map((item) => Object.assign(new TypeError('m', { cause: item }), { socket: [new Date(), item, test], item })),
+      tie('part').map((item) =>
+        Object.assign(new TypeError('m', { cause: item }), { socket: [new Date(), item, test], item }),
+      ),
       tie('part').map((item) => new AggregateError([item, new Error('inner')])),
     ),
   };
