@@ -4,7 +4,8 @@
 //
 //   --setups one,three,embedded
 //   --sizes 100,10000,100000,1000000   values vary from 0.5 to 1.5 times each size
-//   --rows SET,GET                     or other names from `rows`, or `all`. Rows without values run only with small sizes
+//   --rows SET,GET                     or other names from `rows`, `collections` or `all`. Rows without values run only with small sizes
+//   --items 10,100,1000                items in each reply of the `collections` rows, which have --item-bytes 16 each
 //   --pipelines 16,1                   commands per pipeline. Large values use no pipelines
 //   --rounds 3   --seconds 1   --via follower   --profile DIRECTORY
 import { once } from 'node:events';
@@ -19,6 +20,8 @@ const values = optionsOf({
   setups: 'one,three,embedded',
   sizes: '100,10000,100000,1000000',
   rows: 'SET,GET',
+  items: '10,100,1000',
+  'item-bytes': '16',
   pipelines: '16,1',
   rounds: '3',
   seconds: '1',
@@ -60,6 +63,34 @@ const sizedRows = {
     return [['MULTI'], ['RENAME', key, 'renamed'], ['RENAME', 'renamed', key], ['EXEC']];
   },
 };
+const times = (count, make) => Array.from({ length: count }, (_, at) => make(at));
+const itemAt = (at) => `${at}:`.padEnd(Number(values['item-bytes']), 'x');
+const collectionCount = 20;
+/** The commands that fill a key with `items` items. */
+const fillers = {
+  hash: (key, items) => times(items, (at) => ['HSET', key, `field:${at}`, itemAt(at)]),
+  list: (key, items) => times(items, (at) => ['RPUSH', key, itemAt(at)]),
+  set: (key, items) => times(items, (at) => ['SADD', key, itemAt(at)]),
+  ranks: (key, items) => times(items, (at) => ['ZADD', key, String(1.8e12 + 977 * at), itemAt(at)]),
+  stream: (key, items) => times(items, (at) => ['XADD', key, '*', 'event', 'completed', 'data', itemAt(at)]),
+  strings: (key, items) => times(items, (at) => ['SET', `${key}:${at}`, itemAt(at)]),
+};
+const mget = (key, items) => [['MGET', ...times(items, (at) => `${key}:${at}`)]];
+/** Rows that return many items. With `toHttp`, a node gets that request instead, and no server gets pipelines. */
+const collectionRows = {
+  HGETALL: { fill: fillers.hash, read: (key) => [['HGETALL', key]] },
+  LRANGE: { fill: fillers.list, read: (key) => [['LRANGE', key, '0', '-1']] },
+  SMEMBERS: { fill: fillers.set, read: (key) => [['SMEMBERS', key]] },
+  ZRANGE: { fill: fillers.ranks, read: (key) => [['ZRANGE', key, '0', '-1', 'WITHSCORES']] },
+  XRANGE: { fill: fillers.stream, read: (key) => [['XRANGE', key, '-', '+']] },
+  'HGETALL+EXPIRE': { fill: fillers.hash, read: (key) => [['HGETALL', key], ['EXPIRE', key, '3600']] },
+  MGET: { fill: fillers.strings, read: mget },
+  HTTP: {
+    fill: fillers.strings,
+    read: mget,
+    toHttp: ([[, ...keys]]) => `GET /-/values?key=${keys.join('&key=')} HTTP/1.1\r\nHost: localhost\r\n\r\n`,
+  },
+};
 const rows = {
   ...sizedRows,
   INCR: () => [['INCR', 'counter']],
@@ -84,21 +115,22 @@ const rows = {
     ];
   },
   EVAL: () => [['EVAL', "return redis.call('INCR', KEYS[1])", '1', `counter:${random(10_000)}`]],
-  LRANGE: () => [['LRANGE', 'items', '0', '99']],
 };
 
 /** A full cache could evict the keys of these rows, so they run last, in a cache that holds only their keys. */
-const needsKeys = (name) => name in sizedRows && name !== 'SET';
+const needsKeys = (name) => name in collectionRows || (name in sizedRows && name !== 'SET');
 
 /** Runs before each window of a row. */
-async function prepare(name, port, size) {
+async function prepare({ name, size, items }, port) {
   if (name === 'LPUSH' || name === 'RPOP') await ask(port, ['DEL', 'list']);
   if (name === 'XADD') await ask(port, ['DEL', 'stream']);
   if (needsKeys(name)) {
     await ask(port, ['FLUSHALL']);
-    await sendAll(port, keyCount(size), (at) => set(`key:${at}`, size));
+    const commands = items
+      ? times(collectionCount, (at) => collectionRows[name].fill(`key${at}`, items)).flat()
+      : times(keyCount(size), (at) => set(`key:${at}`, size));
+    await sendAll(port, commands.length, (at) => commands[at]);
   }
-  if (name === 'LRANGE') await ask(port, ['LPUSH', 'items', ...Array(3_000).fill(element)]);
   if (name !== 'RPOP') return;
   const fill = ['LPUSH', 'list', ...Array(3_000).fill(element)];
   for (let size = 0; size < maxCommands + 6_000; size += 3_000) await ask(port, fill);
@@ -132,6 +164,12 @@ function replyCounter() {
   };
 }
 
+/** Counts the responses of `/-/values`, of which only one is under way. It throws for an error. */
+function countValues(chunk) {
+  if (chunk.includes('"error"')) throw new Error(`the server answers ${chunk}`);
+  return Number(chunk.at(-1) === 10 && chunk.at(-2) === 125);
+}
+
 /** Encodes commands as text, except for large values, which would be too expensive to copy. */
 function partsOf(commands) {
   const parts = [''];
@@ -146,16 +184,16 @@ function partsOf(commands) {
 }
 
 /** Sends the pipelines that `next` returns, each after the previous one's replies, until it returns false. */
-function sendPipelines(socket, next) {
+function sendPipelines(socket, next, toHttp) {
   return new Promise((done, fail) => {
-    const count = replyCounter();
+    const count = toHttp ? countValues : replyCounter();
     let missing = 0;
     const send = () => {
       const commands = next();
       if (!commands) return done();
       missing = commands.length;
       socket.cork();
-      for (const part of partsOf(commands)) socket.write(part);
+      for (const part of toHttp ? [toHttp(commands)] : partsOf(commands)) socket.write(part);
       socket.uncork();
     };
     socket.on('error', fail).setTimeout(20_000, () => fail(new Error(`port ${socket.remotePort} does not reply`)));
@@ -179,14 +217,16 @@ async function sendAll(port, count, commandOf) {
 }
 
 /** Sends requests until the time or the number is reached. Returns the CPU time of each node, and the number of requests. */
-async function window(nodes, { name, size, depth }) {
+async function window(nodes, row) {
+  const { name, size, items, depth } = row;
+  const toHttp = nodes[0].isRedis ? undefined : collectionRows[name]?.toHttp;
   const port = (values.via === 'follower' ? nodes.at(-1) : nodes[0]).rpc;
-  await prepare(name, port, size);
+  await prepare(row, port);
   const sockets = Array.from({ length: isLarge(size) ? 8 : 50 }, () =>
     connect({ port, host: '127.0.0.1', noDelay: true }),
   );
   // The first command of a connection costs more.
-  for (const socket of sockets) socket.write(encoded(['PING']));
+  for (const socket of sockets) socket.write(toHttp ? toHttp(mget('key0', 1)) : encoded(['PING']));
   await Promise.all(sockets.map((socket) => once(socket, 'data')));
   let count = 0;
   const before = nodes.map(({ child }) => processorUs(child));
@@ -194,14 +234,14 @@ async function window(nodes, { name, size, depth }) {
   const next = () => {
     if (count >= maxCommands || performance.now() >= endMs) return false;
     count += depth;
-    return Array.from({ length: depth }, () => rows[name](size)).flat();
+    return times(depth, () => (items ? collectionRows[name].read(`key${random(collectionCount)}`, items) : rows[name](size))).flat();
   };
-  await Promise.all(sockets.map((socket) => sendPipelines(socket, next)));
+  await Promise.all(sockets.map((socket) => sendPipelines(socket, next, toHttp)));
   // Followers apply the last entries a moment later.
   await sleep(20);
-  const times = nodes.map(({ child }, at) => processorUs(child) - before[at]);
+  const usedUs = nodes.map(({ child }, at) => processorUs(child) - before[at]);
   for (const socket of sockets) socket.destroy();
-  return { times, count };
+  return { usedUs, count };
 }
 
 /** Like `window`, with the leader first. Repeats the window if the leader has changed meanwhile. */
@@ -217,7 +257,7 @@ async function measure(members, row) {
 
 const sum = (list) => list.reduce((all, one) => all + one, 0);
 /** The time of one process for one request, over all windows. */
-const mean = (windows, place) => sum(windows.map(({ times }) => times[place])) / sum(windows.map(({ count }) => count));
+const mean = (windows, place) => sum(windows.map(({ usedUs }) => usedUs[place])) / sum(windows.map(({ count }) => count));
 
 async function printRow(servers, row) {
   const results = servers.map(() => []);
@@ -228,11 +268,11 @@ async function printRow(servers, row) {
     }
   const redisUs = mean(results[0], 0);
   const cells = results.slice(1).map((windows) => {
-    const [leader, ...followers] = windows[0].times.map((_, place) => mean(windows, place) / redisUs);
+    const [leader, ...followers] = windows[0].usedUs.map((_, place) => mean(windows, place) / redisUs);
     const shown = followers.length === 0 ? [leader] : [leader, Math.max(...followers)];
     return shown.map((ratio) => ratio.toFixed(1)).join(' / ');
   });
-  console.log(`| ${[row.name, row.size, row.depth, redisUs.toFixed(1), ...cells].join(' | ')} |`);
+  console.log(`| ${[row.name, row.items ? `${row.items} × ${values['item-bytes']}` : row.size, row.depth, redisUs.toFixed(1), ...cells].join(' | ')} |`);
 }
 
 const bench = new Bench();
@@ -246,19 +286,24 @@ try {
     embedded: async () => [await startEmbedded(bench, ownLib, { maxBytes: cacheBytes, eviction: 's3fifo' })],
   };
   const redisFlags = ['--maxmemory', String(cacheBytes), '--maxmemory-policy', 'allkeys-lru'];
-  const servers = [[await startRedis(bench, redisFlags)]];
+  const servers = [[{ ...(await startRedis(bench, redisFlags)), isRedis: true }]];
   for (const name of values.setups.split(',')) servers.push(await setups[name]());
   console.log(`| command | bytes | pipeline | Redis, µs | ${values.setups.replaceAll(',', ' | ')} |`);
+  const groups = { all: Object.keys({ ...rows, ...collectionRows }), collections: Object.keys(collectionRows) };
+  const names = values.rows.split(',').flatMap((name) => groups[name] ?? name);
+  names.sort((one, other) => needsKeys(one) - needsKeys(other));
   for (const size of numbers(values.sizes)) {
-    for (const [{ rpc }] of servers) {
+    const chosen = names.filter((name) => name in sizedRows || !isLarge(size));
+    for (const [{ rpc }] of chosen.every(needsKeys) ? [] : servers) {
       await ask(rpc, ['FLUSHALL']);
       await sendAll(rpc, (1.1 * cacheBytes) / (size + 50), (at) => set(`old:${at}`, size));
     }
-    const names = values.rows === 'all' ? Object.keys(rows) : values.rows.split(',');
-    names.sort((one, other) => needsKeys(one) - needsKeys(other));
-    for (const name of names.filter((one) => one in sizedRows || !isLarge(size)))
-      for (const depth of isLarge(size) ? [1] : numbers(values.pipelines))
-        await printRow(servers, { name, size, depth });
+    for (const name of chosen) {
+      const { toHttp, fill } = collectionRows[name] ?? {};
+      for (const items of fill ? numbers(values.items) : [undefined])
+        for (const depth of isLarge(size) || toHttp ? [1] : numbers(values.pipelines))
+          await printRow(servers, { name, size, items, depth });
+    }
   }
   // A node writes its profile when it exits.
   for (const { child } of values.profile ? servers.flat().toReversed() : []) {

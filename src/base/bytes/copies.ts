@@ -1,6 +1,6 @@
 const slabBytes = 65_536;
 /** Larger arrays get their own buffer instead of sharing a slab, which stays alive as long as any of its arrays. */
-export const maxSlabArrayBytes = 8_192;
+const maxSlabArrayBytes = 8_192;
 /** Up to this length, a loop is faster than creating a view of the source. */
 const maxLoopBytes = 48;
 
@@ -60,7 +60,7 @@ export function copyBytes(source: Uint8Array, from: number, target: Uint8Array, 
   else for (let i = 0; i < length; i++) target[to + i] = source[from + i]!;
 }
 
-/** An array together with a view of the same range, which can copy eight bytes at a time. */
+/** An array together with a view of the same range, which can copy four bytes at a time. */
 export interface ViewedBytes {
   readonly bytes: Uint8Array;
   readonly view: DataView;
@@ -71,20 +71,21 @@ export function viewed(bytes: Uint8Array): ViewedBytes {
 }
 
 /** Up to this length, copying words is faster than a native call. */
-const maxWordLoopBytes = 144;
+const maxWordLoopBytes = 96;
+/** Reading the global `Buffer` is slow. Edge runtimes load this file without it. */
+const copyNatively = globalThis.Buffer?.prototype.copy;
 
 /** Like `copyBytes`, but about twice as fast. The ranges must not overlap. Returns the position after the copy. */
 export function copyViewed(source: ViewedBytes, from: number, target: ViewedBytes, to: number, length: number): number {
-  if (length < 8) copyBytes(source.bytes, from, target.bytes, to, length);
-  else if (length > maxWordLoopBytes) Buffer.prototype.copy.call(source.bytes, target.bytes, to, from, from + length);
+  if (length < 4) copyBytes(source.bytes, from, target.bytes, to, length);
+  else if (length > maxWordLoopBytes) copyNatively.call(source.bytes, target.bytes, to, from, from + length);
   else {
     const sourceView = source.view;
     const targetView = target.view;
-    const last = length - 8;
-    // Optimized code keeps these numbers in registers.
-    for (let i = 0; i < last; i += 8) targetView.setBigInt64(to + i, sourceView.getBigInt64(from + i, true), true);
+    const last = length - 4;
+    for (let i = 0; i < last; i += 4) targetView.setInt32(to + i, sourceView.getInt32(from + i, true), true);
     // The last word may overlap the one before it.
-    targetView.setBigInt64(to + last, sourceView.getBigInt64(from + last, true), true);
+    targetView.setInt32(to + last, sourceView.getInt32(from + last, true), true);
   }
   return to + length;
 }

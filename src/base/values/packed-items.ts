@@ -1,5 +1,5 @@
 import { unfilledBytes } from '../bytes/bytes.ts';
-import { Copies, copyBytes, maxSlabArrayBytes, type ViewedBytes, viewed } from '../bytes/copies.ts';
+import { copyBytes, type ViewedBytes, viewed } from '../bytes/copies.ts';
 import { spend } from '../clients/meter.ts';
 import { CollectionType, type Item, noBytes } from './collection.ts';
 
@@ -15,30 +15,33 @@ import { CollectionType, type Item, noBytes } from './collection.ts';
 export type ItemChunks = readonly Uint8Array[];
 
 const scoreBytes = 8;
-/** A larger item is written directly to its own array. */
-const maxSmallItemBytes = 2_048;
-const scratch = viewed(new Uint8Array(maxSlabArrayBytes));
-const copies = new Copies();
+/** Small items of many replies share an array of this size, because allocating an array is slow. */
+const slabBytes = 65_536;
+const maxSmallItemBytes = 8_192;
+const nothing = viewed(noBytes);
 
-/** Collects small items in scratch space. Charges the running request for each array before allocating it. */
+/** Copies items into chunks, and charges the running request for them. */
 export class ItemPacker {
   #type: CollectionType = CollectionType.list;
   #chunks: Uint8Array[] = [];
-  #scratchBytes = 0;
+  #slab = nothing;
+  /** The slab's bytes from `#start` to `#end` are not in `#chunks` yet. */
+  #start = 0;
+  #end = 0;
   /** The array for the item that was added last. */
-  target: ViewedBytes = scratch;
+  target: ViewedBytes = nothing;
 
   /** Returns the items that `addItems` adds. */
   pack(type: CollectionType, addItems: (packer: ItemPacker) => void): ItemChunks {
     this.#type = type;
     try {
       addItems(this);
-      this.#flush();
+      this.#endChunk();
       return this.#chunks;
     } finally {
       this.#chunks = [];
-      this.#scratchBytes = 0;
-      this.target = scratch;
+      this.#start = this.#end;
+      this.target = this.#slab;
     }
   }
 
@@ -59,24 +62,30 @@ export class ItemPacker {
 
   /** Sets `target` to an array with room for `bytes`, and returns the offset. */
   #reserve(bytes: number): number {
-    const isSmall = bytes <= maxSmallItemBytes;
-    if (!isSmall || this.#scratchBytes + bytes > maxSlabArrayBytes) this.#flush();
-    if (isSmall) {
-      this.target = scratch;
-      this.#scratchBytes += bytes;
-      return this.#scratchBytes - bytes;
+    if (bytes > maxSmallItemBytes) {
+      this.#endChunk();
+      spend(bytes);
+      this.target = viewed(unfilledBytes(bytes));
+      this.#chunks.push(this.target.bytes);
+      return 0;
     }
-    spend(bytes);
-    this.target = viewed(bytes > maxSlabArrayBytes ? unfilledBytes(bytes) : copies.allocate(bytes));
-    this.#chunks.push(this.target.bytes);
-    return 0;
+    if (this.#end + bytes > this.#slab.bytes.length) {
+      this.#endChunk();
+      this.#slab = viewed(unfilledBytes(slabBytes));
+      this.#start = 0;
+      this.#end = 0;
+    }
+    // Storing a reference costs more than comparing it.
+    if (this.target !== this.#slab) this.target = this.#slab;
+    this.#end += bytes;
+    return this.#end - bytes;
   }
 
-  #flush(): void {
-    if (this.#scratchBytes === 0) return;
-    spend(this.#scratchBytes);
-    this.#chunks.push(copies.take(scratch.bytes, 0, this.#scratchBytes));
-    this.#scratchBytes = 0;
+  #endChunk(): void {
+    if (this.#start === this.#end) return;
+    spend(this.#end - this.#start);
+    this.#chunks.push(this.#slab.bytes.subarray(this.#start, this.#end));
+    this.#start = this.#end;
   }
 }
 
@@ -109,7 +118,7 @@ function writeVarint(bytes: Uint8Array, at: number, value: number): number {
 /** Selects one item after the other. */
 export class ItemCursor implements ViewedBytes {
   bytes: Uint8Array = noBytes;
-  view: DataView = scratch.view;
+  view: DataView = nothing.view;
   /** The selected item's member ends at `valueAt`, and its value or score at `end`. */
   memberAt = 0;
   valueAt = 0;
@@ -145,7 +154,7 @@ export class ItemCursor implements ViewedBytes {
     }
     // The chunk may be large.
     this.bytes = noBytes;
-    this.view = scratch.view;
+    this.view = nothing.view;
     return end;
   }
 

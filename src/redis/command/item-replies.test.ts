@@ -27,7 +27,7 @@ const replyOf = (shape: ItemsShape, format: ItemFormat, type: CollectionType, it
   new RespItems(shape, format, type, items.length, packItems(items, type));
 
 /** Around these lengths, a string takes another path. */
-const length = fc.oneof({ arbitrary: fc.nat(130), weight: 9 }, fc.constantFrom(2_044, 2_049, 8_193, 16_383, 16_384));
+const length = fc.oneof({ arbitrary: fc.nat(200), weight: 9 }, fc.constantFrom(8_190, 8_193, 16_383, 16_384));
 const bytes = length.map((size) => new Uint8Array(size).map((_, at) => size + at));
 const score = fc.oneof(fc.double({ noNaN: true }), fc.maxSafeInteger(), fc.constantFrom(9, 10, 1e9, 1e15, 2 ** 53));
 const half = fc.oneof(fc.bigInt(0n, 2n ** 64n - 1n), fc.bigInt(0n, 2n ** 42n), fc.constantFrom(2n ** 53n + 1n));
@@ -104,7 +104,7 @@ test('a request is charged for packed items, for their encoded size, and for the
   };
   const items = [
     entryItem(1n, Array(1_000).fill(noBytes)),
-    entryItem(2n, [new Uint8Array(5_000), noBytes]),
+    entryItem(2n, [new Uint8Array(9_000), noBytes]),
     entryItem(3n, [noBytes, noBytes]),
   ];
   const reply = metered(() => replyOf('array', entryFormat, stream, items));
