@@ -83,7 +83,13 @@ const collectionRows = {
   SMEMBERS: { fill: fillers.set, read: (key) => [['SMEMBERS', key]] },
   ZRANGE: { fill: fillers.ranks, read: (key) => [['ZRANGE', key, '0', '-1', 'WITHSCORES']] },
   XRANGE: { fill: fillers.stream, read: (key) => [['XRANGE', key, '-', '+']] },
-  'HGETALL+EXPIRE': { fill: fillers.hash, read: (key) => [['HGETALL', key], ['EXPIRE', key, '3600']] },
+  'HGETALL+EXPIRE': {
+    fill: fillers.hash,
+    read: (key) => [
+      ['HGETALL', key],
+      ['EXPIRE', key, '3600'],
+    ],
+  },
   MGET: { fill: fillers.strings, read: mget },
   HTTP: {
     fill: fillers.strings,
@@ -234,7 +240,9 @@ async function window(nodes, row) {
   const next = () => {
     if (count >= maxCommands || performance.now() >= endMs) return false;
     count += depth;
-    return times(depth, () => (items ? collectionRows[name].read(`key${random(collectionCount)}`, items) : rows[name](size))).flat();
+    return times(depth, () =>
+      items ? collectionRows[name].read(`key${random(collectionCount)}`, items) : rows[name](size),
+    ).flat();
   };
   await Promise.all(sockets.map((socket) => sendPipelines(socket, next, toHttp)));
   // Followers apply the last entries a moment later.
@@ -257,22 +265,28 @@ async function measure(members, row) {
 
 const sum = (list) => list.reduce((all, one) => all + one, 0);
 /** The time of one process for one request, over all windows. */
-const mean = (windows, place) => sum(windows.map(({ usedUs }) => usedUs[place])) / sum(windows.map(({ count }) => count));
+const mean = (windows, place) =>
+  sum(windows.map(({ usedUs }) => usedUs[place])) / sum(windows.map(({ count }) => count));
 
 async function printRow(servers, row) {
   const results = servers.map(() => []);
   for (let round = -warmWindows; round < values.rounds; round++)
     for (const [at, nodes] of servers.entries()) {
+      // An embedded node has no HTTP API.
+      if (nodes[0].isEmbedded && collectionRows[row.name]?.toHttp) continue;
       const result = await measure(nodes, row);
       if (round >= 0) results[at].push(result);
     }
   const redisUs = mean(results[0], 0);
   const cells = results.slice(1).map((windows) => {
+    if (windows.length === 0) return '';
     const [leader, ...followers] = windows[0].usedUs.map((_, place) => mean(windows, place) / redisUs);
     const shown = followers.length === 0 ? [leader] : [leader, Math.max(...followers)];
     return shown.map((ratio) => ratio.toFixed(1)).join(' / ');
   });
-  console.log(`| ${[row.name, row.items ? `${row.items} × ${values['item-bytes']}` : row.size, row.depth, redisUs.toFixed(1), ...cells].join(' | ')} |`);
+  console.log(
+    `| ${[row.name, row.items ? `${row.items} × ${values['item-bytes']}` : row.size, row.depth, redisUs.toFixed(1), ...cells].join(' | ')} |`,
+  );
 }
 
 const bench = new Bench();
@@ -283,7 +297,9 @@ try {
   const setups = {
     one: () => cluster(1),
     three: () => cluster(3),
-    embedded: async () => [await startEmbedded(bench, ownLib, { maxBytes: cacheBytes, eviction: 's3fifo' })],
+    embedded: async () => [
+      { ...(await startEmbedded(bench, ownLib, { maxBytes: cacheBytes, eviction: 's3fifo' })), isEmbedded: true },
+    ],
   };
   const redisFlags = ['--maxmemory', String(cacheBytes), '--maxmemory-policy', 'allkeys-lru'];
   const servers = [[{ ...(await startRedis(bench, redisFlags)), isRedis: true }]];
