@@ -1,3 +1,4 @@
+import { lendBuffer, returnBuffer } from '../bytes/buffer-pool.ts';
 import { unfilledBytes } from '../bytes/bytes.ts';
 import { copyBytes, type ViewedBytes, viewed } from '../bytes/copies.ts';
 import { spend } from '../clients/meter.ts';
@@ -16,7 +17,7 @@ export type ItemChunks = readonly Uint8Array[];
 
 const scoreBytes = 8;
 /** Small items of many replies share an array of this size, because allocating an array is slow. */
-const slabBytes = 65_536;
+const slabBytes = 32_768;
 const maxSmallItemBytes = 8_192;
 const nothing = viewed(noBytes);
 
@@ -28,6 +29,8 @@ export class ItemPacker {
   /** The slab's bytes from `#start` to `#end` are not in `#chunks` yet. */
   #start = 0;
   #end = 0;
+  /** The slabs that `temporarily` has borrowed. Undefined outside that call. */
+  #lentSlabs: Uint8Array[] | undefined;
   /** The array for the item that was added last. */
   target: ViewedBytes = nothing;
 
@@ -40,8 +43,26 @@ export class ItemPacker {
       return this.#chunks;
     } finally {
       this.#chunks = [];
-      this.#start = this.#end;
-      this.target = this.#slab;
+      this.#useSlab(this.#slab, this.#end);
+    }
+  }
+
+  /**
+   * Runs `work`, and then reuses the memory of the small items that it has packed. Packing creates few objects, so the
+   * garbage collector would free that memory late. Calls must not be nested.
+   */
+  temporarily(work: () => void): void {
+    const lentSlabs: Uint8Array[] = [];
+    const slab = this.#slab;
+    const end = this.#end;
+    this.#lentSlabs = lentSlabs;
+    this.#useSlab(nothing, 0);
+    try {
+      work();
+    } finally {
+      this.#lentSlabs = undefined;
+      this.#useSlab(slab, end);
+      for (const lent of lentSlabs) returnBuffer(lent);
     }
   }
 
@@ -71,14 +92,22 @@ export class ItemPacker {
     }
     if (this.#end + bytes > this.#slab.bytes.length) {
       this.#endChunk();
-      this.#slab = viewed(unfilledBytes(slabBytes));
-      this.#start = 0;
-      this.#end = 0;
+      const slab = this.#lentSlabs ? lendBuffer(slabBytes) : unfilledBytes(slabBytes);
+      this.#lentSlabs?.push(slab);
+      // A `Buffer` would be a second class of array for the code that reads chunks.
+      this.#useSlab(viewed(new Uint8Array(slab.buffer, 0, slabBytes)), 0);
     }
     // Storing a reference costs more than comparing it.
     if (this.target !== this.#slab) this.target = this.#slab;
     this.#end += bytes;
     return this.#end - bytes;
+  }
+
+  #useSlab(slab: ViewedBytes, at: number): void {
+    this.#slab = slab;
+    this.target = slab;
+    this.#start = at;
+    this.#end = at;
   }
 
   #endChunk(): void {

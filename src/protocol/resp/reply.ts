@@ -131,11 +131,6 @@ export class RespItems {
     this.chunks = chunks;
   }
 
-  /** The number of elements in RESP2. */
-  get elementCount(): number {
-    return this.shape === 'map' || this.shape === 'pairs' || this.shape === 'flat' ? 2 * this.count : this.count;
-  }
-
   /** The approximate size of the reply once it is written. */
   get bytes(): number {
     if (this.#bytes >= 0) return this.#bytes;

@@ -1,7 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { CollectionType, type Item, item, noBytes, objectBytes, packItems, times, utf8, withMeter } from '#base';
+import {
+  CollectionType,
+  type Item,
+  item,
+  itemPacker,
+  noBytes,
+  objectBytes,
+  packItems,
+  times,
+  utf8,
+  withMeter,
+} from '#base';
 import { LuaWriter } from '#lua';
 import {
   encodeRespReply,
@@ -119,4 +130,20 @@ test('a large item has its own array, so a slow reader of a reply does not keep 
   const [, first, second] = packItems(values, list);
   assert.deepEqual([first!.length, second!.length], [20_003, 20_003]);
   assert.notEqual(first!.buffer, second!.buffer);
+});
+
+test('items that are packed temporarily reuse their memory, and do not change those of other replies', () => {
+  const pack = (fill: number): readonly Uint8Array[] =>
+    packItems(Array(100).fill(item(noBytes, new Uint8Array(1_000).fill(fill))), list);
+  const before = pack(1);
+  const copy = Buffer.concat(before);
+  const buffers = [new Set<ArrayBufferLike>(), new Set<ArrayBufferLike>()] as const;
+  for (const used of buffers)
+    itemPacker.temporarily(() => {
+      for (const { buffer } of pack(2)) used.add(buffer);
+    });
+  const after = pack(1);
+  itemPacker.temporarily(() => pack(3));
+  assert.equal(buffers[1].difference(buffers[0]).size, 0);
+  for (const chunks of [before, after]) assert.ok(Buffer.concat(chunks).equals(copy));
 });

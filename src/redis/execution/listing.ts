@@ -1,4 +1,4 @@
-import { type Collection, CollectionType, flatten, type KeptCollection, spend, times } from '#base';
+import { type Collection, CollectionType, flatten, itemPacker, type KeptCollection, spend, times } from '#base';
 import {
   type ItemFormat,
   RespEncoded,
@@ -132,7 +132,7 @@ async function encode(
 
 /** Encodes items into `parts`. Only the encoded bytes remain charged to the request, not the temporary copies. */
 export function encodeStep(writer: RespReplyWriter, parts: Uint8Array[], write: () => void): void {
-  withTemporaryMemory(write);
+  withTemporaryMemory(() => itemPacker.temporarily(write));
   spend(writer.length);
   for (const part of writer.take()) parts.push(part);
 }

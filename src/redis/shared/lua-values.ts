@@ -2,6 +2,7 @@ import { formatDouble, fromLatin1, utf8 } from '#base';
 import type { LuaConverters, LuaWriter } from '#lua';
 import {
   type ElementWriter,
+  type ItemsShape,
   noReply,
   nullArray,
   RespBigNumber,
@@ -41,7 +42,7 @@ export function writeReply(writer: LuaWriter, reply: RespReply): void {
   else if (typeof reply === 'number' || typeof reply === 'bigint' || typeof reply === 'boolean')
     writer.number(Number(reply));
   else if (reply === undefined || reply === nullArray || reply === noReply) writer.boolean(false);
-  else if (reply instanceof RespItems) writeItems(writer, reply, /* isTyped */ false);
+  else if (reply instanceof RespItems) writeAllItems(writer, reply, /* isTyped */ false);
   else if (reply instanceof RespSimple) writer.status(reply.text);
   else if (reply instanceof RespError) writer.error(reply.message);
   else if (reply instanceof RespDouble) writer.string(reply.text ?? formatDouble(reply.value));
@@ -60,7 +61,7 @@ export function writeReply(writer: LuaWriter, reply: RespReply): void {
 export function writeTypedReply(writer: LuaWriter, reply: RespReply): void {
   const beginTypedTable = (name: string): LuaWriter => writer.table(1).string(name);
   if (reply === undefined || reply === nullArray || reply === noReply) writer.null();
-  else if (reply instanceof RespItems) writeItems(writer, reply, /* isTyped */ true);
+  else if (reply instanceof RespItems) writeAllItems(writer, reply, /* isTyped */ true);
   else if (reply instanceof RespDouble) beginTypedTable('double').number(reply.value);
   else if (reply instanceof RespBigNumber) beginTypedTable('big_number').string(reply.digits);
   else if (reply instanceof RespVerbatim)
@@ -80,15 +81,23 @@ export function writeTypedReply(writer: LuaWriter, reply: RespReply): void {
 }
 
 /** Writes items as `writeReply` or, if `isTyped` is set, as `writeTypedReply` would write their expanded form. */
-function writeItems(writer: LuaWriter, items: RespItems, isTyped: boolean): void {
-  const { shape, count } = items;
-  writer.reserve(items.bytes);
+function writeAllItems(writer: LuaWriter, items: RespItems, isTyped: boolean): void {
+  openItems(writer, items.shape, items.count, isTyped);
+  writeItems(writer, items, isTyped);
+}
+
+/** Starts the table for `count` items. Call `writeItems` afterwards. */
+export function openItems(writer: LuaWriter, shape: ItemsShape, count: number, isTyped: boolean): void {
+  const isFlat = shape === 'flat' || (!isTyped && (shape === 'map' || shape === 'pairs'));
   if (isTyped && (shape === 'map' || shape === 'set')) writer.table(1).string(shape).table(count);
-  else if (shape !== 'single') writer.list(isTyped && shape === 'pairs' ? count : items.elementCount);
+  else if (shape !== 'single') writer.list(isFlat ? 2 * count : count);
+}
+
+export function writeItems(writer: LuaWriter, items: RespItems, isTyped: boolean): void {
   const elements: ElementWriter = {
     bulk(source, from, to) {
       writer.stringAt(source, from, to);
-      if (isTyped && shape === 'set') writer.boolean(true);
+      if (isTyped && items.shape === 'set') writer.boolean(true);
     },
     double: (value) => (isTyped ? writer.table(1).string('double').number(value) : writer.string(formatDouble(value))),
     doubleText: (value) => writer.string(formatDouble(value)),

@@ -136,6 +136,17 @@ export const scripts: readonly (readonly string[])[] = [
     "return redis.pcall('HGETALL', 'scores')",
     "redis.setresp(2) return type(redis.call('GET', 'nosuch'))",
   ].map((script) => ['EVAL', `redis.setresp(3) ${script}`, '0']),
+  // A script gets a long listing in slices.
+  ...[2, 3].map((version) => [
+    'EVAL',
+    `redis.setresp(${version})
+     for i = 1, 2500 do redis.call('ZADD', KEYS[1], i / 2, string.rep(i, 10)) end
+     local items = redis.call('ZRANGE', KEYS[1], 0, -1, 'WITHSCORES')
+     redis.call('DEL', KEYS[1])
+     return items`,
+    '1',
+    'long listing',
+  ]),
   ...['\r\n+OK', 'a b\r\n', '-MY\r\nfault'].map((text) => ['EVAL', 'return redis.error_reply(ARGV[1])', '0', text]),
   ['EVAL', "return {type(redis.call('GET', 'nosuch')), redis.call('HGETALL', 'typed')}", '0'],
   ['EVAL_RO', "return redis.call('GET', 'count')", '0'],
