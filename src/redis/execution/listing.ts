@@ -117,24 +117,23 @@ async function encode(
   const writer = new RespReplyWriter();
   writer.version = version;
   writer.open(shape, total);
-  const parts: Uint8Array[] = [];
   for (let offset = 0; offset < total; ) {
     if (offset > 0) await nextTurn();
     const step = (): void =>
-      encodeStep(writer, parts, () => {
+      encodeStep(writer, () => {
         offset += write(writer, offset, Math.min(itemsPerStep, total - offset));
       });
     if (allowance) allowance.run(step);
     else step();
   }
-  return new RespEncoded(parts);
+  return new RespEncoded(writer.take());
 }
 
-/** Encodes items into `parts`. Only the encoded bytes remain charged to the request, not the temporary copies. */
-export function encodeStep(writer: RespReplyWriter, parts: Uint8Array[], write: () => void): void {
+/** Runs `write`. Only the encoded bytes remain charged to the request, not the temporary copies. */
+export function encodeStep(writer: RespReplyWriter, write: () => void): void {
+  const lengthBefore = writer.length;
   withTemporaryMemory(() => itemPacker.temporarily(write));
-  spend(writer.length);
-  for (const part of writer.take()) parts.push(part);
+  spend(writer.length - lengthBefore);
 }
 
 /** Encodes a collection's items in steps, then releases `collection`. */
