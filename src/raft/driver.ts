@@ -199,7 +199,7 @@ export class Driver<Reply> {
       onSnapshotPiece: (from, piece) => loop.run(() => this.snapshots.exchange.onPiece(from, piece)),
       onSnapshotAck: (from, ack) => loop.run(() => this.snapshots.exchange.onAck(from, ack)),
       onConnect: (id) => loop.run(() => this.snapshots.exchange.onConnect(id)),
-      onProgress: (id) => loop.run(() => loop.core.excuseSilenceOf(id)),
+      onProgress: (id) => loop.run(() => loop.excuseSilenceOf(id)),
       onUnreachable: (id) => loop.run(() => loop.reportUnreachable(id)),
     });
   }

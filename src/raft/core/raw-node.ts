@@ -234,6 +234,11 @@ export class RawNode {
     return leadWithWitness(this.#state, term);
   }
 
+  /** The number of voters that have rejected this node in its current election. */
+  get rejectedVotes(): number {
+    return this.#state.tracker.tallyVotes().rejected;
+  }
+
   /** Starts an election. */
   campaign(): void {
     step(this.#state, makeMessage(MessageType.hup, this.id));

@@ -202,11 +202,11 @@ test('entries that arrive in the same turn as a snapshot are stored before they 
 });
 
 /** The number of ticks until a follower that has just heard its leader requests votes. */
-async function ticksUntilItStands(event: (loop: CoreLoop) => void): Promise<number> {
+async function ticksUntilItStands(event: (loop: CoreLoop, clock: HandClock) => void): Promise<number> {
   const clock = new HandClock();
   const { loop, sent, turns, take } = await makeFollower(new MemoryStorage(), clock);
   take();
-  event(loop);
+  event(loop, clock);
   for (let ticks = 1; ; ticks++) {
     clock.pass(50);
     loop.run(() => loop.tick(1));
@@ -218,7 +218,44 @@ async function ticksUntilItStands(event: (loop: CoreLoop) => void): Promise<numb
 test('if the connection to the leader breaks, a follower campaigns when the lease has expired and it is its turn', async () => {
   assert.equal(await ticksUntilItStands((loop) => loop.reportUnreachable(1)), 10);
   // A broken connection to another follower has no effect. The leader may be busy.
-  assert.ok((await ticksUntilItStands((loop) => loop.reportUnreachable(3))) >= 20);
+  assert.equal(await ticksUntilItStands((loop) => loop.reportUnreachable(3)), 22);
+});
+
+test('a follower gives up on a silent leader after 22 ticks, however rarely it wakes up', async () => {
+  for (let phase = 0; phase <= 8; phase++) {
+    const sleeps = (loop: CoreLoop, clock: HandClock) => {
+      clock.pass(phase * 50);
+      loop.tick(8);
+    };
+    assert.equal(phase + (await ticksUntilItStands(sleeps)), 22);
+  }
+});
+
+test('a follower that was paused does not count the pause as silence of its leader', async () => {
+  assert.equal(await ticksUntilItStands((_loop, clock) => clock.pass(60_000)), 22);
+});
+
+test('the progress of a large frame from the leader restarts the count of its silence', async () => {
+  const receives = (from: number) => (loop: CoreLoop, clock: HandClock) => {
+    for (let tick = 0; tick < 20; tick++) {
+      clock.pass(50);
+      loop.tick(1);
+    }
+    loop.excuseSilenceOf(from);
+  };
+  assert.deepEqual([await ticksUntilItStands(receives(1)), await ticksUntilItStands(receives(3))], [22, 2]);
+});
+
+test('a learner forgets a silent leader when the voters do', async () => {
+  const clock = new HandClock();
+  const { loop, take } = await makeFollower(new MemoryStorage(), clock, [2]);
+  take();
+  let ticks = 0;
+  for (; loop.core.leader === 1; ticks++) {
+    clock.pass(50);
+    loop.tick(1);
+  }
+  assert.equal(ticks, 22);
 });
 
 test('a node does not campaign while others rely on a lease that it has lent', async () => {

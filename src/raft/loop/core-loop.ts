@@ -245,6 +245,11 @@ export class CoreLoop {
     this.#liveness.onMessage(message);
   }
 
+  /** Reports that node `id` is alive although its messages are late. */
+  excuseSilenceOf(id: NodeId): void {
+    this.#liveness.excuseSilenceOf(id);
+  }
+
   /** Prevents an election during work that blocks the event loop. It can be called during a turn. */
   announceBusy(): void {
     if (this.#isStopped) return;

@@ -1,18 +1,22 @@
-import { type Message, MessageType, makeMessage, noNode, Role } from '../core/message.ts';
+import { type Message, MessageType, makeMessage, type NodeId, noNode, Role } from '../core/message.ts';
 import type { RawNode } from '../core/raw-node.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { VotePromise } from '../read/lease.ts';
 import { LeaderWork } from './busy.ts';
 import { LostLeader } from './lost-leader.ts';
 import { BusyAnnouncer } from './own-work.ts';
-import { countedTicks, overdueFraction } from './pace.ts';
-
-/** How many election timeouts followers wait for a silent leader whose connection is open. See `countedTicks`. */
-const busyLeaderTimeouts = 2;
+import { overdueFraction } from './pace.ts';
 
 /**
- * Decides how much of the elapsed time counts towards the core's election timeout. It postpones elections while the
- * leader is busy or a lease relies on this node, and lets followers campaign in turn once the leader is lost.
+ * How many election timeouts followers wait for a silent leader whose connection is open. Such a leader is probably only
+ * busy, because its connection would have closed if its process had exited.
+ */
+const silentLeaderTimeouts = 2.2;
+
+/**
+ * Decides when a follower gives up on its leader. A leader is lost if its connection closes, or if it stays silent for
+ * too long. The followers then campaign in turn. Elections are postponed while the leader has announced work, or while
+ * a lease relies on this node.
  */
 export class LeaderLiveness {
   readonly lostLeader: LostLeader;
@@ -22,6 +26,11 @@ export class LeaderLiveness {
   readonly #options: ResolvedOptions<unknown>;
   readonly #electionTimeoutMs: number;
   readonly #leaderWork: LeaderWork;
+  /**
+   * For how many ticks the connected leader has been silent. A follower that was paused does not catch up on ticks,
+   * because the leader's messages may be waiting to be read.
+   */
+  #silentTicks = 0;
 
   constructor(core: RawNode, votePromise: VotePromise, options: ResolvedOptions<unknown>) {
     this.#core = core;
@@ -49,6 +58,13 @@ export class LeaderLiveness {
     this.#votePromise.renew();
     this.#leaderWork.onMessage(message);
     this.lostLeader.clear();
+    this.#silentTicks = 0;
+  }
+
+  /** Call when node `id` is known to be alive although its messages are late. This never extends a lease. */
+  excuseSilenceOf(id: NodeId): void {
+    if (id === this.#core.leader) this.#silentTicks = 0;
+    this.#core.excuseSilenceOf(id);
   }
 
   /** A leader asks its followers to wait, and a follower tells the leader that it is alive. */
@@ -65,27 +81,36 @@ export class LeaderLiveness {
   /** Advances the core by `ticks`, unless elections are postponed. `elapsedMs` is the real time since the last call. */
   tick(ticks: number, elapsedMs: number): void {
     const core = this.#core;
-    const { tickMs, electionTicks } = this.#options;
-    // An open connection suggests that the leader is alive, because it would have closed if the process had exited.
-    const isConnected = core.role === Role.follower && core.leader !== noNode && !this.lostLeader.isLost;
-    const effectiveTicks = isConnected
-      ? countedTicks(ticks, this.#votePromise.silentMs / tickMs, electionTicks)
-      : ticks;
+    const { electionTicks } = this.#options;
     // Do not campaign while others rely on a lease from this former leader, because a candidate votes for itself.
     if (core.role !== Role.leader && this.#votePromise.lentRemainingMs > 0) return;
-    if (effectiveTicks === 0) return;
+    const isConnected = core.role === Role.follower && core.leader !== noNode && !this.lostLeader.isLost;
+    if (isConnected && !this.#giveUpIfSilent(ticks)) return;
     const isInSuccession = this.lostLeader.tick(this.#votePromise.silentMs < this.#electionTimeoutMs);
     if (isInSuccession) return;
-    if (isConnected && this.#leaderWork.mayBeRunning(core.term)) return;
     const isBusy = this.busyAnnouncer.shouldTolerateSilence;
     core.setSilenceExcused(isBusy);
     this.busyAnnouncer.tick();
-    core.tick(effectiveTicks);
+    core.tick(ticks);
     // A leader that was paused for longer than its followers wait has been replaced, or will be. Its own tick count
-    // does not show this. Let it check its quorum twice without responses in between, so that it steps down. Followers
-    // do not catch up on missed ticks: they would disturb a leader whose messages are waiting to be read.
-    if (!isBusy && elapsedMs > busyLeaderTimeouts * this.#electionTimeoutMs)
+    // does not show this. Let it check its quorum twice without responses in between, so that it steps down.
+    if (!isBusy && elapsedMs > silentLeaderTimeouts * this.#electionTimeoutMs)
       for (let i = 0; i < 2 * electionTicks && core.role === Role.leader; i++) core.tick();
+  }
+
+  /** Counts the silence of a connected leader. If it is too long, marks the leader as lost and returns true. */
+  #giveUpIfSilent(ticks: number): boolean {
+    const core = this.#core;
+    const { tickMs, electionTicks } = this.#options;
+    if (this.#leaderWork.mayBeRunning(core.term)) return false;
+    // An idle node handles several ticks together, and the last message may have arrived between them.
+    this.#silentTicks = Math.min(this.#silentTicks + ticks, this.#votePromise.silentMs / tickMs);
+    if (this.#silentTicks < silentLeaderTimeouts * electionTicks) return false;
+    this.lostLeader.mark();
+    // As for a closed connection, the core has counted nearly an election timeout when the succession begins.
+    core.tick(electionTicks - 1);
+    core.forgetLeader();
+    return true;
   }
 }
 

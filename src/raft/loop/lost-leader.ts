@@ -4,8 +4,8 @@ import { successionTurn } from '../members/succession.ts';
 import type { ResolvedOptions } from '../options.ts';
 
 /**
- * Remembers a leader that is presumed lost: its connection broke, or it requested a vote after its last message as
- * leader. Its followers then campaign one at a time, instead of waiting for random election timeouts.
+ * Remembers a leader that is presumed lost: its connection broke, it was silent for too long, or it requested a vote
+ * after its last message as leader. Its followers then campaign one at a time, instead of after random timeouts.
  */
 export class LostLeader {
   readonly #core: RawNode;
@@ -53,8 +53,12 @@ export class LostLeader {
       return false;
     }
     const action = successionTurn({ id: core.id, lost: this.#id, voters }, this.#ticks++);
+    // A candidate waits for its votes, unless the vote is split so that it cannot win without the lost leader.
+    const { rejectedVotes } = core;
+    const isSplit = rejectedVotes > 0 && voters.length - 1 - rejectedVotes <= voters.length / 2;
+    const mayWin = core.role === Role.candidate && !isSplit;
     // A node with a full disk lets the others try first, as after any election timeout.
-    if (action === 'stand' && core.role !== Role.candidate && !storage.isFull) core.campaign();
+    if (action === 'stand' && !mayWin && !storage.isFull) core.campaign();
     return action !== 'over';
   }
 }

@@ -16,15 +16,12 @@ const restingAfterWakeUps = 20;
 const quietIntervalTimeouts = 0.4;
 /**
  * Must be less than one election timeout, because a leader has to hear from a quorum within that time. Connected
- * followers wait for two timeouts.
+ * followers wait for more than two timeouts.
  */
 const restingIntervalTimeouts = 0.8;
 const aloneIntervalTimeouts = 2;
 /** A follower resumes normal ticking if its leader has been silent for this fraction of an election timeout. */
 export const overdueFraction = 0.9;
-/** While the leader is connected, a follower ignores silence between these two points, in election timeouts. */
-const graceFromTimeouts = 0.5;
-const graceUntilTimeouts = 1.5;
 
 export interface IdleState {
   readonly electionTicks: number;
@@ -42,19 +39,4 @@ export function ticksUntilWakeUp({ electionTicks, quietCalls, isAlone, isMissing
   const clusterIntervalTimeouts = isResting ? restingIntervalTimeouts : quietIntervalTimeouts;
   const intervalTimeouts = isAlone ? aloneIntervalTimeouts : clusterIntervalTimeouts;
   return Math.max(1, Math.floor(intervalTimeouts * electionTicks));
-}
-
-/**
- * Returns how many elapsed `ticks` count towards a follower's election timeout, when the leader is still connected but
- * has been silent for `silentTicks`. Such a leader is probably busy, for example on an overloaded machine, so it gets
- * one extra timeout. Counting pauses halfway through the first timeout, before any follower can campaign.
- */
-export function countedTicks(ticks: number, silentTicks: number, electionTicks: number): number {
-  const from = graceFromTimeouts * electionTicks;
-  const until = graceUntilTimeouts * electionTicks;
-  if (ticks <= 1) return silentTicks > from && silentTicks <= until ? 0 : ticks;
-  // An idle node handles several ticks at once. Count only those that lie outside the grace period.
-  const countedAfter = (silent: number): number => Math.min(silent, from) + Math.max(0, silent - until);
-  // Cap the result after a process pause, because messages from the leader may be waiting to be read.
-  return Math.floor(Math.min(from, countedAfter(silentTicks) - countedAfter(Math.max(0, silentTicks - ticks))));
 }

@@ -179,7 +179,7 @@ test('a leader that was paused for longer than its followers wait steps down at 
   await using three = new Three();
   const old = await three.bootstrap();
   three.network.isolate(1);
-  three.clocks.get(1)!.pause(2 * electionTimeoutMs + 2 * tickMs);
+  three.clocks.get(1)!.pause(2.2 * electionTimeoutMs + 2 * tickMs);
   assert.notEqual(old.status().role, 'leader');
 });
 
