@@ -20,7 +20,7 @@ const benchmarks = {
   start: 'How soon does a new cluster accept a write?',
   failover: 'How soon are writes accepted again after the leader fails?',
   'one-bad-node': 'How many requests of each kind of client fail while one node of three is half-broken?',
-  overload: 'How many calls does an overloaded cluster complete, compared with the previous release?',
+  overload: 'How soon does each protocol recover from a spike, compared with Redis?',
   idle: 'How much CPU time do idle nodes use, compared with the previous release?',
   growth: 'How do costs scale with keys, values and nodes?',
   large: 'How long do a restart, a join, a restore and other operations on a whole cache take, compared with Redis?',

@@ -1,6 +1,7 @@
 // Gives one node of three a fault for 20 s, while each kind of client sends 40 requests a second. Prints the percentage
-// of failed requests in the first 8 s and in the last 10 s, and exits with 1 if one exceeds its limit. Needs an idle Linux
-// machine with root, unshare, nsenter, ip, cc, haproxy, nginx and Python's grpcio.
+// of failed requests in the first 8 s and in the last 10 s, and exits with 1 if one exceeds its limit. In parentheses,
+// it adds the percentage in the first 8 s that failed or took more than 500 ms. Needs an idle Linux machine with root,
+// unshare, nsenter, ip, cc, haproxy, nginx and Python's grpcio.
 //
 //   --only NAME   runs only the cases whose name contains this text, such as frozen/leader
 //   --redis       measures Redis with Sentinel instead, for comparison
@@ -25,7 +26,9 @@ for (const oneCase of selected) {
   const worker = startWorker('../one-bad-node/run.mjs', ['unshare', '--net']);
   const results = await worker.call('run', oneCase);
   await worker.close();
-  const cells = Object.entries(results).map(([client, { first, last }]) => `${client} ${first}, ${last}`);
+  const cells = Object.entries(results).map(
+    ([client, { first, delayed, last }]) => `${client} ${first} (${delayed}), ${last}`,
+  );
   console.log(`  ${cells.join(' | ')}`);
   excesses.push(...findExcesses(oneCase, results).map((text) => `${oneCase.name}: ${text}`));
 }

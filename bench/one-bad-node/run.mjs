@@ -16,6 +16,7 @@ const warmUpMs = 4_000;
 const faultMs = 20_000;
 const intervalMs = 25;
 const failedMs = 2_000;
+const delayedMs = 500;
 const slowMs = 250;
 /** This process's address in the network. */
 const application = { address: '10.9.0.254' };
@@ -122,6 +123,7 @@ async function measure(clients) {
   };
   const resultOf = (name) => ({
     first: percent(name, 0, 8_000, failedMs),
+    delayed: percent(name, 0, 8_000, delayedMs),
     last: percent(name, faultMs - 10_000, faultMs, failedMs),
     slow: percent(name, 0, faultMs, slowMs),
   });

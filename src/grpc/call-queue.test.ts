@@ -1,0 +1,85 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { RequestWindow } from '#base';
+import { HandClock } from '#testing';
+import { CallQueue, type QueuedCall } from './call-queue.ts';
+
+function makeQueue(size: number) {
+  const clock = new HandClock();
+  const samples: number[][] = [];
+  const window = Object.assign(new RequestWindow(clock), {
+    size,
+    record: (startedAtMs: number, count: number, running: number) =>
+      void samples.push([clock.monotonicMs() - startedAtMs, count, running]),
+  });
+  const queue = new CallQueue(window, clock);
+  const started: string[] = [];
+  const add = (name: string, { timeoutMs = Number.POSITIVE_INFINITY, requestBytes = 10, isSync = false } = {}) => {
+    const start = (): void => {
+      started.push(name);
+      if (isSync) queue.finish(call);
+    };
+    const call: QueuedCall = {
+      deadlineMs: clock.monotonicMs() + timeoutMs,
+      requestBytes,
+      sinceMs: 0,
+      start,
+      expire() {},
+    };
+    queue.add(call);
+    return call;
+  };
+  return { clock, window, queue, started, samples, add };
+}
+
+test('calls beyond the window start in order when others finish, unless they were cancelled', () => {
+  const { queue, started, add } = makeQueue(2);
+  const [a, b, c] = ['a', 'b', 'c', 'd', 'e'].map((name) => add(name));
+  queue.cancel(c!);
+  assert.deepEqual(started, ['a', 'b']);
+  queue.finish(b!);
+  assert.deepEqual(started, ['a', 'b', 'd']);
+  queue.finish(a!);
+  assert.deepEqual(started, ['a', 'b', 'd', 'e']);
+});
+
+test('a new call does not overtake waiting calls when the window grows', () => {
+  const { window, started, add } = makeQueue(1);
+  for (const name of ['a', 'b']) add(name);
+  window.size = 3;
+  add('c');
+  assert.deepEqual(started, ['a', 'b', 'c']);
+});
+
+test('a waiting call is skipped if it would be late, but not if most of its time is left', () => {
+  const { clock, window, queue, started, add } = makeQueue(1);
+  window.latencyMs = 500;
+  const first = add('first');
+  add('late', { timeoutMs: 2_900, isSync: true });
+  add('in time', { timeoutMs: 3_100, isSync: true });
+  clock.pass(2_000);
+  add('short', { timeoutMs: 100, isSync: true });
+  queue.finish(first);
+  assert.deepEqual(started, ['first', 'in time', 'short']);
+});
+
+test('the window learns the time that a call has run, and a batch counts as several requests', () => {
+  const { clock, queue, samples, add } = makeQueue(4);
+  const [batch, next] = [add('batch', { requestBytes: 10_000 }), add('next')];
+  clock.pass(100);
+  queue.finish(batch);
+  clock.pass(30);
+  queue.finish(next);
+  assert.deepEqual(samples, [
+    [100, 5, 5],
+    [30, 1, 1],
+  ]);
+});
+
+test('many waiting calls that finish immediately do not overflow the stack', () => {
+  const { queue, started, add } = makeQueue(1);
+  const first = add('first');
+  for (let i = 0; i < 50_000; i++) add('quick', { isSync: true });
+  queue.finish(first);
+  assert.equal(started.length, 50_001);
+});
