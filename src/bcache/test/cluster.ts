@@ -19,7 +19,11 @@ if (cluster.isPrimary) {
   const { INDEX: index, PEER: peer } = process.env;
   const cache = await createCache<number>({ listen: index === '0' ? peer! : '127.0.0.1:0', peers: [peer!] });
   const codes: unknown[] = [];
-  cache.on('error', (error) => codes.push((error as { code?: string }).code));
+  cache.on('error', (error) => {
+    const { code } = error as { code?: string };
+    // The workers start in any order. One that is seconds ahead of the first worker rightly reports that it is alone.
+    if (code !== 'join-failed') codes.push(code);
+  });
   cache.set(`from ${index}`, 1);
   await until('all is here', () => cache.stats().keys === count);
   process.send!(`worker ${index} has all; errors: ${codes.join() || 'none'}`);
