@@ -9,7 +9,7 @@ export interface Shape {
   readonly encodedBytes: number;
   readonly heapBytes: number;
   /**
-   * For a common shape whose properties can simply be assigned, an object with these names. It keeps V8's hidden
+   * For a common shape whose properties can simply be assigned, objects with these names. They keep V8's hidden
    * classes alive, without which assignments would turn a wide row into a hash table.
    */
   readonly sample: object | undefined;
@@ -118,5 +118,6 @@ function sampleOf(keys: readonly string[], isBare: boolean): object {
   // V8 would replace the hidden classes when a field changes from an integer to a fraction, but never after a null.
   if (keys.length > maxAssignedProperties)
     for (const [i, key] of keys.entries()) addProperty(sample, key, null, i, keys.length);
-  return sample;
+  // A hit copies rows by spreading them, which is fast only if the fields of the result are as general as the source's.
+  return [sample, { ...sample }];
 }
