@@ -12,6 +12,7 @@ import { LocalStore } from '../core/store/store.ts';
 import { CacheError } from '../errors.ts';
 import { createPolicy } from '../eviction/policies.ts';
 import { type Copier, createCopier, type PreparedValue } from '../value/copy.ts';
+import { TooLarge } from '../value/copy-value.ts';
 import { detachedCopy } from '../value/own-text.ts';
 import { Aging } from './aging.ts';
 import { Counting } from './counting.ts';
@@ -130,12 +131,14 @@ export class Replica {
    * peer or the second tier needs it. Throws a `CacheError` if it cannot be cached or is too large.
    */
   hold(space: Space, key: string, value: unknown, needsBytes: boolean = this.#sendsValues(space)): PreparedValue {
-    const prepared = this.copier.prepare(value, needsBytes);
-    if (this.store.fits(key, prepared.encodedBytes)) return prepared;
-    throw new CacheError(
-      'too-large',
-      `the value of '${redactKey(key)}' is ${prepared.encodedBytes} bytes; the limit is ${this.store.maxEntryBytes}`,
-    );
+    const { maxEntryBytes } = this.store;
+    try {
+      const prepared = this.copier.prepare(value, needsBytes, maxEntryBytes);
+      if (this.store.fits(key, prepared.encodedBytes)) return prepared;
+    } catch (error) {
+      if (!(error instanceof TooLarge)) throw error;
+    }
+    throw new CacheError('too-large', `the value of '${redactKey(key)}' exceeds the limit of ${maxEntryBytes} bytes`);
   }
 
   #sendsValues(space: Space): boolean {

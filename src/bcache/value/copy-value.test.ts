@@ -119,7 +119,7 @@ for (const [seed, mode] of (['freeze', 'share', 'clone'] as const).entries())
 test('rare property names count towards the size on the writer as on a peer', () => {
   const [writer, peer] = [createCopier('freeze'), createCopier('freeze')];
   const sizes = Array.from({ length: 6 }, () => {
-    const { bytes, size } = writer.prepare({ 'user-1': 1, 7: 2, 'user-2': 3 }, true);
+    const { bytes, size } = writer.prepare({ 'user-1': 1, 7: 2, 'user-2': 3, 東京都千代田区: 4 }, true);
     assert.equal(size, peer.measure(bytes));
     return size;
   });
@@ -153,6 +153,26 @@ test('without peers, set rejects an instance whose copy cannot be encoded later'
   });
   assert.throws(() => cache.set('k', [new Box(1)]), /not extensible/);
   assert.equal(cache.has('k'), false);
+});
+
+test('the copy of a value that is too large stops at the limit, so that it cannot exhaust the heap', async () => {
+  let reads = 0;
+  const body = 'x'.repeat(1_000);
+  const rows = Array.from({ length: 1_000 }, () => ({
+    get body() {
+      reads++;
+      return body;
+    },
+  }));
+  await using cache = await createCache({
+    maxBytes: 10_000,
+    classes: { Box: { type: Box, encode: (box: Box) => box.content, decode: (content) => new Box(content) } },
+  });
+  for (const large of [rows, new Box(rows), Object.assign(new Error(), { stack: '', rows })]) {
+    reads = 0;
+    assert.throws(() => cache.set('k', large), { code: 'too-large', message: /'k' exceeds the limit of 10000 bytes/ });
+    assert.equal(reads, 10);
+  }
 });
 
 test('without peers, the size limit applies to the exact length of the encoding', async () => {

@@ -11,7 +11,16 @@ import {
   newObject,
   type Plain,
 } from './build.ts';
-import { type BuiltIn, builtInOf, fieldsOf, hasSymbolData, isEnumerable, lostClassName, viewKindOf } from './class.ts';
+import {
+  type BuiltIn,
+  builtInOf,
+  ErrorParts,
+  fieldsOf,
+  hasSymbolData,
+  isEnumerable,
+  lostClassName,
+  viewKindOf,
+} from './class.ts';
 import { buildInstance, type Classes, type NamedClass } from './classes.ts';
 import { describeHiddenData } from './hidden.ts';
 import { detachedAs } from './own-text.ts';
@@ -46,10 +55,12 @@ export interface Copy extends Built {
  * Validates, copies, freezes and measures a value in one pass. The copy is the value that a peer decodes. It has
  * structured clone semantics: own enumerable properties are read once, and shared and circular references are preserved.
  * Throws a `CacheError` with code `not-cloneable` that gives the path to the invalid part.
+ *
+ * Throws `TooLarge` soon after the encoding would exceed `maxBytes`, because a complete copy could exhaust the heap.
  */
-export function copyValue(original: unknown, options: CopyOptions): Copy {
+export function copyValue(original: unknown, options: CopyOptions, maxBytes: number = Infinity): Copy {
   const freezer = new Freezer(options.freeze ?? false);
-  const pass = new CopyPass(options, freezer);
+  const pass = new CopyPass(options, freezer, maxBytes);
   try {
     const value = pass.copy(original, 0);
     pass.end();
@@ -63,6 +74,8 @@ export function copyValue(original: unknown, options: CopyOptions): Copy {
   }
 }
 
+export class TooLarge extends Error {}
+
 /** For copies that no cache holds, whose names must not become common there. */
 const temporaryShapes = new Shapes();
 const floatBytes = 9;
@@ -72,6 +85,7 @@ class CopyPass {
   readonly #options: CopyOptions;
   readonly #shapes: Shapes;
   readonly #freezer: Freezer;
+  readonly #maxBytes: number;
   readonly #originals = new References();
   /** The copies, in the order of `#originals`. Each is registered before its parts are copied. */
   readonly #copies: object[] = [];
@@ -81,7 +95,8 @@ class CopyPass {
   heapBytes = 0;
   hasInstances = false;
 
-  constructor(options: CopyOptions, freezer: Freezer) {
+  constructor(options: CopyOptions, freezer: Freezer, maxBytes: number) {
+    this.#maxBytes = maxBytes;
     this.#options = options;
     this.#shapes = options.shapes ?? temporaryShapes;
     this.#freezer = freezer;
@@ -93,8 +108,8 @@ class CopyPass {
 
   copy(value: unknown, depth: number): unknown {
     if (typeof value === 'string') return this.#copyText(value);
-    if (typeof value === 'number') this.#countNumber(value);
-    else if (typeof value === 'boolean' || value === null || value === undefined) this.encodedBytes++;
+    if (typeof value === 'number') return this.#copyNumber(value);
+    if (typeof value === 'boolean' || value === null || value === undefined) this.encodedBytes++;
     else if (typeof value === 'object') return this.#copyObject(value, depth);
     else if (typeof value === 'bigint') {
       const { length } = magnitudeOf(value);
@@ -106,12 +121,16 @@ class CopyPass {
   #count(encodedBytes: number, heapBytes: number): void {
     this.encodedBytes += encodedBytes;
     this.heapBytes += heapBytes;
+    if (this.encodedBytes > this.#maxBytes) throw new TooLarge();
   }
 
-  #countNumber(value: number): void {
+  #copyNumber(value: number): number {
     const magnitude = value >= 0 ? value : -1 - value;
-    if (isVarint(value)) this.#count(1 + varintBytes(magnitude), magnitude < smallIntegerLimit ? 0 : heap.box);
-    else this.#count(floatBytes, heap.box);
+    const isInteger = isVarint(value);
+    const isSmall = isInteger && magnitude < smallIntegerLimit;
+    this.#count(isInteger ? 1 + varintBytes(magnitude) : floatBytes, isSmall ? 0 : heap.box);
+    // V8 may hold even a small integer in a box, for example one from a Float64Array. The conversion removes the box.
+    return isSmall ? value | 0 : value;
   }
 
   #copyText(text: string): string {
@@ -270,7 +289,7 @@ class CopyPass {
   #copyInstance(valueClass: NamedClass, value: object, depth: number): object {
     this.hasInstances = true;
     const options = this.#options.isTemporary ? { ...this.#options, isTemporary: false } : this.#options;
-    const inner = new CopyPass(options, new Freezer(false));
+    const inner = new CopyPass(options, new Freezer(false), this.#maxBytes - this.encodedBytes);
     const instance = this.#register(buildInstance(valueClass, inner.copy(valueClass.encode(value), depth + 1)));
     // The name is not stored with the instance. Its data is the best available estimate of its fields.
     this.#count(1 + textBytes(valueClass.name) + inner.encodedBytes, heap.instance + inner.heapBytes);
@@ -295,10 +314,15 @@ class CopyPass {
     const mutablePartsBefore = this.#freezer.mutableParts;
     const fields = fieldsOf(value);
     const [name, message] = [this.#copyText(String(value.name)), this.#copyText(String(value.message))];
-    const error = this.#register(newError(name, message, fields.length > 0));
+    const error = this.#options.isTemporary
+      ? new ErrorParts(name, message)
+      : newError(name, message, fields.length > 0);
+    this.#register(error);
     // The tag, the flag for the cause, and the number of fields.
     this.#count(2 + (fields.length > 0 ? varintBytes(fields.length) : 0), heap.error);
-    defineProperty(error, 'stack', this.copy(value.stack, depth + 1), false);
+    const stack = this.copy(value.stack, depth + 1);
+    if (error instanceof ErrorParts) error.stack = stack;
+    else defineProperty(error, 'stack', stack, false);
     if ('cause' in value) defineProperty(error, 'cause', this.#copyPart(value.cause, '.cause', depth), false);
     for (const field of fields) {
       // The flag that tells whether the field is enumerable.

@@ -43,9 +43,9 @@ export interface PreparedValue extends Stored {
 export interface Copier extends ValueCodec {
   /**
    * Validates, copies and measures a value, and encodes it if `needsBytes` is set. Except in mode `none`, the result
-   * retains none of the caller's memory.
+   * retains none of the caller's memory. See `copyValue` for `maxBytes`.
    */
-  prepare(value: unknown, needsBytes: boolean): PreparedValue;
+  prepare(value: unknown, needsBytes: boolean, maxBytes?: number): PreparedValue;
   /** Returns a mutable copy, or the value itself in `none` mode. */
   draft(value: unknown): unknown;
 }
@@ -66,8 +66,8 @@ export function createCopier(mode: CopyMode, codec?: Codec, classes: Classes = b
     encodeStored: mode === 'none' || codec !== undefined ? encode : (value) => encodeBuilt(value, true, classes),
     decode: (bytes) => toStored(decodeValue(bytes, freeze, classes)),
     measure: (bytes) => meter.measure(bytes),
-    prepare(original, needsBytes) {
-      const copy = copyValue(toData(original), copyOptions);
+    prepare(original, needsBytes, maxBytes) {
+      const copy = copyValue(toData(original), copyOptions, maxBytes);
       // An application's class may fail to encode the copy, for example a frozen one. The writer must learn of that now.
       const isEncoded = needsBytes || (copy.hasInstances && classes.hasOwn);
       // Encode first, because a codec may modify the copy.

@@ -34,6 +34,11 @@ const values: Readonly<Record<string, () => unknown>> = {
   'small objects': () => ({ id: ++lastId, name: `user ${lastId}`, roles: ['admin'] }),
   'empty objects and arrays': () => list(200, (id) => (id % 2 ? {} : [])),
   integers: () => list(500, (id) => id % 1000),
+  'boxed integers': () =>
+    list(50, (id) => {
+      const [a, b, c, d, e, f] = new Float64Array(6).fill(id);
+      return { a, b, c, d, e, f };
+    }),
   fractions: () => list(500, (id) => id / 7),
   pairs: () => list(200, (id) => [1.7e12 + id, id % 100]),
   BigInts: () => list(200, BigInt),
@@ -47,7 +52,15 @@ const values: Readonly<Record<string, () => unknown>> = {
   'texts with one wide character': () => `${++lastId} €`.padEnd(5_000),
 };
 
-const inGate = ['rows with dates', 'small objects', 'integers', 'maps and sets', 'buffers', 'substrings of long texts'];
+const inGate = [
+  'rows with dates',
+  'small objects',
+  'integers',
+  'boxed integers',
+  'maps and sets',
+  'buffers',
+  'substrings of long texts',
+];
 
 // All caches stay until the end. V8's background compiler can hold a closed one for any time, and it would be freed during
 // the next measurement. `node --concurrent-recompilation-delay=300` shows that.

@@ -38,7 +38,7 @@ export class ValueMeter {
       case Tag.latin1:
         return latin1Bytes(this.#skip());
       case Tag.utf8:
-        return boxedBytes(2 * this.#skipUtf8());
+        return boxedBytes(2 * this.#utf16Length(this.#skip()));
       case Tag.utf16:
       case Tag.bigPositive:
       case Tag.bigNegative:
@@ -108,20 +108,19 @@ export class ValueMeter {
     let indexCount = 0;
     let shapeHash = count;
     for (let i = 0; i < count; i++) {
-      const bytesPerCharacter = bytes[this.#offset++] === Tag.utf8 ? 2 : 1;
+      const isUtf8 = bytes[this.#offset++] === Tag.utf8;
       const length = this.#skip();
       const start = this.#offset - length;
       for (let at = start; at < this.#offset; at++) shapeHash = hashCode(shapeHash, bytes[at]!);
       if (isIndex(bytes, start, this.#offset)) indexCount++;
-      else sum += this.shapes.countName(shapeHash, bytesPerCharacter * length, count);
+      else sum += this.shapes.countName(shapeHash, isUtf8 ? 2 * this.#utf16Length(length) : length, count);
       sum += this.#measureValue();
     }
     return sum + objectBytes(count - indexCount, indexCount, isBare);
   }
 
-  /** Skips UTF-8 text, and returns its length in UTF-16. One character above Latin-1 doubles the size of all others. */
-  #skipUtf8(): number {
-    const length = this.#skip();
+  /** Measures the last `length` bytes, which are UTF-8. One character above Latin-1 doubles the size of all others. */
+  #utf16Length(length: number): number {
     let units = 0;
     for (let at = this.#offset - length; at < this.#offset; at++) {
       const byte = this.#bytes[at]!;
