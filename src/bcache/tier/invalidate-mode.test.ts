@@ -4,7 +4,7 @@ import { HandClock, turn } from '#testing';
 import type { Namespace } from '../api/namespace.ts';
 import { MemoryHub } from '../bus/memory-bus.ts';
 import type { Cache } from '../cache.ts';
-import { closeAll, connected, pair } from '../test/local.ts';
+import { closeAll, connected, local, pair } from '../test/local.ts';
 import { MapStore } from '../test/map-store.ts';
 
 const rowsOf = (cache: Cache<string>): Namespace<string> => cache.namespace('rows', { mode: 'invalidate' });
@@ -38,4 +38,13 @@ test('a new node ignores a stored value if its peer has set a newer one', async 
   store.data.set(storeKey, newText);
   assert.equal(await rowsOf(b!).async.get('k'), 'new');
   await closeAll([a!, b!]);
+});
+
+test('a value reaches the store although it was evicted before its write began', async () => {
+  await using cache = (await local<string>({ store: new MapStore(), maxKeys: 1 })).cache;
+  const rows = rowsOf(cache);
+  const keys = ['a', 'b', 'c'];
+  for (const key of keys) rows.set(key, key);
+  await cache.flush();
+  for (const key of keys) assert.equal(await rows.async.get(key), key);
 });

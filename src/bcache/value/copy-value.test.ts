@@ -136,6 +136,13 @@ test('a getter is read once, so a peer gets the value of the writer', () => {
   assert.deepEqual([value, copier.decode(bytes).value, reads], [{ n: 1 }, { n: 1 }, 1]);
 });
 
+test("with copy: 'none', the application's own objects are converted whenever they are encoded", () => {
+  const copier = createCopier('none');
+  const { value } = copier.prepare([new Box(1), new Error('failed')], false);
+  const [box, error] = copier.decode(copier.encodeStored(value)).value as [unknown, Error];
+  assert.deepEqual([box, error.message, error.stack], [{ content: 1 }, 'failed', (value as Error[])[1]!.stack]);
+});
+
 test('the deepest value that is accepted can be encoded and decoded', () => {
   const copier = createCopier('freeze', undefined, classes);
   for (const innermost of [[1], new Error('x'), Object(1), new Box(1)]) {
