@@ -1,4 +1,4 @@
-# An application as web and worker, without a Redis server: docs/run.md.
+# An application as web and worker, without a Redis server: docs/embedded.md#dcache-run.
 # examples/production/Dockerfile builds its image.
 #
 #   export SECRET="$(openssl rand -hex 24)"

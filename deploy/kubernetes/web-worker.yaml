@@ -1,4 +1,4 @@
-# An application as three web pods that hold the data, and workers that are plain clients: docs/run.md. Build an image with
+# An application as three web pods that hold the data, and workers that are plain clients: docs/embedded.md#dcache-run. Build an image with
 # examples/production/Dockerfile, name it below, and create the secret:
 #
 #   kubectl create secret generic web --from-literal=secret="$(openssl rand -hex 24)" --from-literal=other=

@@ -37,7 +37,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.job }} has continued from its backup after a crash, and may have lost acknowledged writes.'
-          runbook: docs/backup.md#what-a-crash-loses
+          runbook: docs/guarantees.md#what-a-crash-loses
       - alert: DcacheWritesRefused
         expr: sum by (job, reason) (increase(dcache_writes_refused_total[5m])) > 0
         labels: { severity: critical }

@@ -30,11 +30,8 @@ function replace(name, text) {
 
 /** In all documents of the tarball, replaces links to files that are not in it with their text. */
 function replaceLinks(files) {
-  const isPacked = (name) => {
-    const isIn = (one) => `${name}/`.startsWith(`${one}/`);
-    const isLeftOut = files.some((one) => one.startsWith('!') && isIn(one.slice(1)));
-    return name === '.' || (existsSync(name) && files.some(isIn) && !isLeftOut);
-  };
+  const isPacked = (name) =>
+    name === '.' || (existsSync(name) && files.some((one) => `${name}/`.startsWith(`${one}/`)));
   for (const name of [...files, ...globSync('docs/**/*.md').map((one) => one.replaceAll(sep, '/'))]) {
     if (!name.endsWith('.md') || !isPacked(name)) continue;
     const text = readFileSync(name, 'utf8');

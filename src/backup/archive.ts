@@ -312,7 +312,7 @@ export class Archive {
     if (isReplaced)
       throw new BackupError(
         'unsupported',
-        `${this.url}: the object store ignores If-None-Match, so two clusters could overwrite each other's data; use a store that supports conditional writes (Google Cloud Storage, Backblaze B2 and Garage do not; see docs/hosts.md)`,
+        `${this.url}: the object store ignores If-None-Match, so two clusters could overwrite each other's data; use a store that supports conditional writes (Google Cloud Storage, Backblaze B2 and Garage do not; see docs/backup.md#compatible-object-stores)`,
       );
     this.#hasPassedProbe = true;
   }

@@ -160,7 +160,7 @@ function adviceOf(
     return `the bucket is in ${region}, so add region=${region} to the URL`;
   if (status >= 300 && status < 400) return 'redirects are not followed, so check the region and the endpoint';
   if (status === notImplemented)
-    return 'backups require an object store that supports conditional writes with If-None-Match (docs/hosts.md)';
+    return 'backups require an object store that supports conditional writes with If-None-Match (docs/backup.md#compatible-object-stores)';
   if (isCredentialError(code))
     return 'the credentials are invalid or have expired; credentials from environment variables are never renewed';
   if (code === 'RequestTimeTooSkewed') return "correct this machine's clock";

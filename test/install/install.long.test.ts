@@ -299,8 +299,8 @@ test('the contents of the tarball match its manifest for all kinds of imports', 
   const bin = (name: string): string => join(root, 'node_modules', '.bin', name);
   const installed = join(app, 'node_modules', 'dcache');
   const pages = (await readdir(installed, { recursive: true })).filter((file) => /^(?!node_modules).*\.md$/.test(file));
-  assert.ok(pages.includes('docs/production.md'));
-  assert.doesNotMatch(pages.join(), /design\/|development\/|ARCHITECTURE|CONTRIBUTING/);
+  assert.ok(pages.includes('docs/production.md') && pages.includes('docs/design/failover.md'));
+  assert.doesNotMatch(pages.join(), /ARCHITECTURE|CONTRIBUTING/);
   for (const page of pages) await checkLinks(installed, page);
   const lint = await run(bin('publint'), ['--strict', '--pack', 'false', installed]);
   assert.equal(lint.code, 0, lint.stdout);

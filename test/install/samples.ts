@@ -26,9 +26,7 @@ async function samplesOf(...languages: readonly string[]): Promise<readonly Samp
     .flat()
     .filter(
       (page) =>
-        !/^docs\/(backup|recipes|testing-with-redis|embedded|embedded-operations|production|rest|server)\.md$/.test(
-          page,
-        ),
+        !/^docs\/(backup|recipes|testing-with-redis|embedded|guarantees|production|rest|server)\.md$/.test(page),
     );
   const found: Sample[] = [];
   for (const page of [

@@ -27,7 +27,7 @@ interface Host {
   readonly id: number;
   readonly node: SimulatedNode;
   readonly process: VirtualProcess;
-  /** A cluster that was replaced without a handover answers reads until it notices its successor (docs/failover.md). */
+  /** A cluster that was replaced without a handover answers reads until it notices its successor (docs/guarantees.md#deployments). */
   readonly mayBeStale: () => boolean;
   readonly stopsInOutage: () => boolean;
 }

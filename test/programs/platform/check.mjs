@@ -96,7 +96,7 @@ async function play(name, platform) {
   assert.doesNotMatch(platform.log.join(''), /an operation failed/, 'a node has had an unhandled exception');
   assert.equal(doubleLocks, 0, 'a lock had two holders');
   const waitMs = { 'crash-loop': 1_000, chaos: 40_000, partition: 20_000 }[name] ?? 2_000;
-  // A kill and a second fault can end the majority. The outcome of a write is then unknown (docs/failover.md#what-clients-see).
+  // A kill and a second fault can end the majority. The outcome of a write is then unknown (docs/guarantees.md#what-clients-see).
   const unexpected = errors.filter(({ isUnknownAfterRestore }) => !(isUnknownAfterRestore && name === 'chaos'));
   assert.equal(unexpected.length, 0, [...new Set(unexpected.map(({ message }) => message))].join('\n'));
   assert.ok(values.untimed || longestMs <= waitMs, 'a request has waited too long');

@@ -126,7 +126,7 @@ export class Witness {
         'concurrent writes succeeded. Backups continue, but the backup cannot act as a tiebreaker, so if one of ' +
         'two instances fails, the other is unavailable until the failover timeout. If two clusters start or fail ' +
         'over at the same time, both may serve clients, and writes may be lost. Upgrade or replace the object ' +
-        'store (docs/hosts.md#object-stores)',
+        'store (docs/backup.md#compatible-object-stores)',
     );
     return false;
   }

@@ -15,7 +15,7 @@ export function handoverWarning(url: string, head: Head, usesDiscovery: boolean)
     'running, no writes are lost, but its clients will get errors from now on';
   const remedy = settingAdvice('discovery', (name) => `${name} set to backup`, settingName('join'));
   if (!usesDiscovery)
-    return `${cost}. To avoid this, let new instances join the running ones, with ${remedy} (docs/failover.md)`;
+    return `${cost}. To avoid this, let new instances join the running ones, with ${remedy} (docs/guarantees.md#deployments)`;
   if (!head.addresses)
     return `${cost}. That cluster runs without discovery; later deployments will join this instance instead`;
   return `${cost}. Failed to join it at ${head.addresses.join(', ')}. Give all instances the same secret, ${networkAdvice()}`;
