@@ -1,6 +1,6 @@
-import { lendBuffer, returnBuffer } from '../bytes/buffer-pool.ts';
+import { headOf, lendBuffer } from '../bytes/buffer-pool.ts';
 import { unfilledBytes } from '../bytes/bytes.ts';
-import { copyBytes, type ViewedBytes, viewed } from '../bytes/copies.ts';
+import { Copies, copyBytes, type ViewedBytes, viewed } from '../bytes/copies.ts';
 import { spend } from '../clients/meter.ts';
 import { CollectionType, type Item, noBytes } from './collection.ts';
 
@@ -11,28 +11,26 @@ import { CollectionType, type Item, noBytes } from './collection.ts';
 
 /**
  * Items in order. An array contains either several small items or one large item, so a reader can release the memory
- * as it proceeds.
+ * as it proceeds. An array of small items may be a lent buffer.
  */
 export type ItemChunks = readonly Uint8Array[];
 
 const scoreBytes = 8;
-/** Small items of many replies share an array of this size, because allocating an array is slow. */
-const slabBytes = 32_768;
 const maxSmallItemBytes = 8_192;
-const nothing = viewed(noBytes);
+/** Longer chunks are lent, because new arrays would cause several full garbage collections per second. */
+const maxCopiedChunkBytes = 4_096;
+/** The pool does not reuse smaller buffers. */
+const minLentBytes = 8_192;
+const scratch = viewed(new Uint8Array(32_768));
+const copies = new Copies();
 
-/** Copies items into chunks, and charges the running request for them. */
+/** Collects small items in scratch space. Charges the running request for each chunk before allocating it. */
 export class ItemPacker {
   #type: CollectionType = CollectionType.list;
   #chunks: Uint8Array[] = [];
-  #slab = nothing;
-  /** The slab's bytes from `#start` to `#end` are not in `#chunks` yet. */
-  #start = 0;
-  #end = 0;
-  /** The slabs that `temporarily` has borrowed. Undefined outside that call. */
-  #lentSlabs: Uint8Array[] | undefined;
+  #scratchBytes = 0;
   /** The array for the item that was added last. */
-  target: ViewedBytes = nothing;
+  target: ViewedBytes = scratch;
 
   /** Returns the items that `addItems` adds. */
   pack(type: CollectionType, addItems: (packer: ItemPacker) => void): ItemChunks {
@@ -43,26 +41,8 @@ export class ItemPacker {
       return this.#chunks;
     } finally {
       this.#chunks = [];
-      this.#useSlab(this.#slab, this.#end);
-    }
-  }
-
-  /**
-   * Runs `work`, and then reuses the memory of the small items that it has packed. Packing creates few objects, so the
-   * garbage collector would free that memory late. Calls must not be nested.
-   */
-  temporarily(work: () => void): void {
-    const lentSlabs: Uint8Array[] = [];
-    const slab = this.#slab;
-    const end = this.#end;
-    this.#lentSlabs = lentSlabs;
-    this.#useSlab(nothing, 0);
-    try {
-      work();
-    } finally {
-      this.#lentSlabs = undefined;
-      this.#useSlab(slab, end);
-      for (const lent of lentSlabs) returnBuffer(lent);
+      this.#scratchBytes = 0;
+      this.target = scratch;
     }
   }
 
@@ -90,31 +70,24 @@ export class ItemPacker {
       this.#chunks.push(this.target.bytes);
       return 0;
     }
-    if (this.#end + bytes > this.#slab.bytes.length) {
-      this.#endChunk();
-      const slab = this.#lentSlabs ? lendBuffer(slabBytes) : unfilledBytes(slabBytes);
-      this.#lentSlabs?.push(slab);
-      // A `Buffer` would be a second class of array for the code that reads chunks.
-      this.#useSlab(viewed(new Uint8Array(slab.buffer, 0, slabBytes)), 0);
-    }
+    if (this.#scratchBytes + bytes > scratch.bytes.length) this.#endChunk();
     // Storing a reference costs more than comparing it.
-    if (this.target !== this.#slab) this.target = this.#slab;
-    this.#end += bytes;
-    return this.#end - bytes;
-  }
-
-  #useSlab(slab: ViewedBytes, at: number): void {
-    this.#slab = slab;
-    this.target = slab;
-    this.#start = at;
-    this.#end = at;
+    if (this.target !== scratch) this.target = scratch;
+    this.#scratchBytes += bytes;
+    return this.#scratchBytes - bytes;
   }
 
   #endChunk(): void {
-    if (this.#start === this.#end) return;
-    spend(this.#end - this.#start);
-    this.#chunks.push(this.#slab.bytes.subarray(this.#start, this.#end));
-    this.#start = this.#end;
+    const length = this.#scratchBytes;
+    if (length === 0) return;
+    this.#scratchBytes = 0;
+    spend(length);
+    if (length <= maxCopiedChunkBytes) this.#chunks.push(copies.take(scratch.bytes, 0, length));
+    else {
+      const chunk = headOf(lendBuffer(Math.max(length, minLentBytes)), length);
+      copyBytes(scratch.bytes, 0, chunk, 0, length);
+      this.#chunks.push(chunk);
+    }
   }
 }
 
@@ -147,7 +120,7 @@ function writeVarint(bytes: Uint8Array, at: number, value: number): number {
 /** Selects one item after the other. */
 export class ItemCursor implements ViewedBytes {
   bytes: Uint8Array = noBytes;
-  view: DataView = nothing.view;
+  view: DataView = scratch.view;
   /** The selected item's member ends at `valueAt`, and its value or score at `end`. */
   memberAt = 0;
   valueAt = 0;
@@ -183,7 +156,7 @@ export class ItemCursor implements ViewedBytes {
     }
     // The chunk may be large.
     this.bytes = noBytes;
-    this.view = nothing.view;
+    this.view = scratch.view;
     return end;
   }
 

@@ -66,6 +66,12 @@ export class RespReplyWriter implements ElementWriter {
   #at = 0;
   /** The next buffer's initial size, based on the previous output. A connection's replies are often similar in size. */
   #expectedBytes = 0;
+  readonly #releasesItems: boolean;
+
+  /** Set `releasesItems` if no reply is used again after it is written, so that its packed items can be reused. */
+  constructor({ releasesItems = false }: { readonly releasesItems?: boolean } = {}) {
+    this.#releasesItems = releasesItems;
+  }
 
   /** Number of bytes that `take` would return. */
   get length(): number {
@@ -146,6 +152,7 @@ export class RespReplyWriter implements ElementWriter {
     if (reply instanceof RespItems) {
       if (reply.shape !== 'single') this.open(reply.shape, reply.count);
       reply.writeTo(this, !isResp2);
+      if (this.#releasesItems) reply.release();
     } else if (reply instanceof RespDouble) this.#writeDouble(reply.text ?? formatDouble(reply.value), isResp2);
     else if (reply instanceof RespMap && reply.isNested && isResp2) this.write(reply.pairs);
     else if (reply instanceof RespMap || reply instanceof RespPairs) {

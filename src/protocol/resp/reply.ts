@@ -1,10 +1,13 @@
 import {
+  assert,
   type CollectionType,
   formatDouble,
   type ItemChunks,
   type ItemCursor,
+  isLent,
   itemCursor,
   objectBytes,
+  returnBuffer,
   spend,
   times,
   type ViewedBytes,
@@ -120,26 +123,39 @@ export class RespItems {
   readonly format: ItemFormat;
   readonly type: CollectionType;
   readonly count: number;
-  readonly chunks: ItemChunks;
+  readonly #chunks: ItemChunks;
   #bytes = -1;
+  #isReleased = false;
 
   constructor(shape: ItemsShape, format: ItemFormat, type: CollectionType, count: number, chunks: ItemChunks) {
     this.shape = shape;
     this.format = format;
     this.type = type;
     this.count = count;
-    this.chunks = chunks;
+    this.#chunks = chunks;
   }
 
-  /** The approximate size of the reply once it is written. */
+  get chunks(): ItemChunks {
+    assert(!this.#isReleased, 'the items of a reply were used after their release');
+    return this.#chunks;
+  }
+
+  /** The approximate memory usage of the reply, before or after it is written. */
   get bytes(): number {
     if (this.#bytes >= 0) return this.#bytes;
     let bytes = this.count * itemOverheadBytes;
-    for (const { length } of this.chunks) bytes += length;
+    for (const chunk of this.chunks) bytes += isLent(chunk) ? chunk.buffer.byteLength : chunk.length;
     const { countNested } = this.format;
     if (countNested) this.each((item) => (bytes += countNested(item) * nestedOverheadBytes));
     this.#bytes = bytes;
     return bytes;
+  }
+
+  /** Returns lent chunks to the pool. Only the reply's last user may call this, and only `bytes` stays available. */
+  release(): void {
+    this.#bytes = this.bytes;
+    this.#isReleased = true;
+    for (const chunk of this.#chunks) returnBuffer(chunk);
   }
 
   each(visit: (item: ItemCursor) => void): void {

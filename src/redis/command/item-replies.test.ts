@@ -4,8 +4,8 @@ import * as fc from 'fast-check';
 import {
   CollectionType,
   type Item,
+  isLent,
   item,
-  itemPacker,
   noBytes,
   objectBytes,
   packItems,
@@ -23,6 +23,7 @@ import {
   RespMap,
   RespPairs,
   type RespReply,
+  RespReplyWriter,
   RespSet,
 } from '#protocol/commands';
 import { encodeIfLarge } from '../execution/listing.ts';
@@ -132,18 +133,18 @@ test('a large item has its own array, so a slow reader of a reply does not keep 
   assert.notEqual(first!.buffer, second!.buffer);
 });
 
-test('items that are packed temporarily reuse their memory, and do not change those of other replies', () => {
-  const pack = (fill: number): readonly Uint8Array[] =>
-    packItems(Array(100).fill(item(noBytes, new Uint8Array(1_000).fill(fill))), list);
-  const before = pack(1);
-  const copy = Buffer.concat(before);
-  const buffers = [new Set<ArrayBufferLike>(), new Set<ArrayBufferLike>()] as const;
-  for (const used of buffers)
-    itemPacker.temporarily(() => {
-      for (const { buffer } of pack(2)) used.add(buffer);
-    });
-  const after = pack(1);
-  itemPacker.temporarily(() => pack(3));
-  assert.equal(buffers[1].difference(buffers[0]).size, 0);
-  for (const chunks of [before, after]) assert.ok(Buffer.concat(chunks).equals(copy));
+test('a writer that releases the items of a reply changes neither its own output nor other replies', () => {
+  const replyWith = (fill: number): RespItems => {
+    const items = times(100, (at) => item(noBytes, new Uint8Array(at === 50 ? 20_000 : 1_000).fill(fill)));
+    return replyOf('array', valueOnly, list, items);
+  };
+  const [kept, released] = [replyWith(1), replyWith(1)];
+  const expected = Buffer.from(encodeRespReply(kept, 2));
+  const lentChunks = released.chunks.filter(isLent);
+  const writer = new RespReplyWriter({ releasesItems: true });
+  writer.write(released);
+  assert.ok(lentChunks.length > 0 && !lentChunks.some(isLent));
+  replyWith(2);
+  assert.ok(expected.equals(writer.takeWhole()) && expected.equals(encodeRespReply(kept, 2)));
+  assert.throws(() => encodeRespReply(released, 2), /after their release/);
 });

@@ -20,7 +20,7 @@ const maxDroppedBytes = 1_048_576;
  */
 export class ConnectionOutput {
   readonly replies: ReplyQueue;
-  readonly writer: RespReplyWriter = new RespReplyWriter();
+  readonly writer: RespReplyWriter = new RespReplyWriter({ releasesItems: true });
   readonly sender: SocketWriter;
   readonly #socket: Socket;
   readonly #server: RespServer;

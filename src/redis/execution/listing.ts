@@ -1,4 +1,4 @@
-import { type Collection, CollectionType, flatten, itemPacker, type KeptCollection, spend, times } from '#base';
+import { type Collection, CollectionType, flatten, type KeptCollection, spend, times } from '#base';
 import {
   type ItemFormat,
   RespEncoded,
@@ -100,8 +100,10 @@ export function randomListing(
 /** Writes up to `maxCount` items, starting at position `offset`, and returns their number. */
 type WriteItems = (writer: RespReplyWriter, offset: number, maxCount: number) => number;
 
-function writeItems(writer: RespReplyWriter, items: RespItems): number {
+/** Writes and releases the items of one step, and returns their number. */
+export function writeItems(writer: RespReplyWriter, items: RespItems): number {
   items.writeTo(writer, /* nestsPairs */ writer.version === 3);
+  items.release();
   return items.count;
 }
 
@@ -132,7 +134,7 @@ async function encode(
 /** Runs `write`. Only the encoded bytes remain charged to the request, not the temporary copies. */
 export function encodeStep(writer: RespReplyWriter, write: () => void): void {
   const lengthBefore = writer.length;
-  withTemporaryMemory(() => itemPacker.temporarily(write));
+  withTemporaryMemory(write);
   spend(writer.length - lengthBefore);
 }
 

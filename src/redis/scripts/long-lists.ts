@@ -1,4 +1,4 @@
-import { itemPacker, spend } from '#base';
+import { spend } from '#base';
 import type { LuaWriter } from '#lua';
 import type { RespReply } from '#protocol/commands';
 import { type ReadStrategy, readWhole } from '../execution/invoke.ts';
@@ -23,9 +23,9 @@ export function longListStrategy(result: LuaWriter, isResp3: boolean): ReadStrat
     openItems(result, shape, count, isResp3);
     for (let offset = 0; offset < count; offset += itemsPerSlice) {
       const lengthBefore = result.length;
-      const write = (): void =>
-        writeItems(result, itemsOf(listing, offset, Math.min(itemsPerSlice, count - offset)), isResp3);
-      withTemporaryMemory(() => itemPacker.temporarily(write));
+      const items = withTemporaryMemory(() => itemsOf(listing, offset, Math.min(itemsPerSlice, count - offset)));
+      writeItems(result, items, isResp3);
+      items.release();
       spend(result.length - lengthBefore);
     }
     return undefined;
