@@ -8,7 +8,7 @@ import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
-import { startRedis } from '../src/server/solo/testing.ts';
+import { startRedis } from '../src/server/node/solo/testing.ts';
 import { redisProgram } from './redis.mjs';
 
 const rounds = 21;

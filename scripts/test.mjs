@@ -4,7 +4,7 @@
 // - `npm test -- all`: both
 // - `npm test -- medium`, `-- computing` and `-- processes`: the three parts of the rest
 // - `npm test -- long` and `-- waiting`: the two parts of `processes`
-// - `npm test -- raft server/io`: all tests of some packages, or of folders in them
+// - `npm test -- raft server/api/io`: all tests of some packages, or of folders in them
 // - `npm test -- bcache fast`: only these kinds of tests in these places
 // - `npm test -- FILE`: a test file, the tests of a source file, or those of a folder
 // - `npm test -- integration`: the tests of whole clusters

@@ -42,9 +42,9 @@ export async function bundleThread(build, common, source) {
   };
   const writer = Buffer.from(await textOf('raft/disk/write-worker.ts', { format: 'esm' })).toString('base64');
   const lua = readFileSync(source('lua/lua.wasm')).toString('base64');
-  const page = readdirSync(source('server/page/public')).map((name) => [
+  const page = readdirSync(source('server/observe/page/public')).map((name) => [
     name,
-    readFileSync(source(`server/page/public/${name}`), 'utf8'),
+    readFileSync(source(`server/observe/page/public/${name}`), 'utf8'),
   ]);
   const code = await textOf('embedded/thread.ts', {
     format: 'cjs',
@@ -52,7 +52,7 @@ export async function bundleThread(build, common, source) {
     plugins: [
       unused,
       replacing(
-        /src\/server\/page\/files\.ts$/,
+        /src\/server\/observe\/page\/files\.ts$/,
         /readFileSync\(new URL\(.*\), 'utf8'\)/,
         `(${JSON.stringify(Object.fromEntries(page))})[file]`,
       ),

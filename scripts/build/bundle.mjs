@@ -28,7 +28,7 @@ const source = (path) => join(root, 'src', path);
 const libraries = {
   index: source('all/index.ts'),
   server: source('server/index.ts'),
-  testing: source('server/solo/testing.ts'),
+  testing: source('server/node/solo/testing.ts'),
   embedded: source('embedded/index.ts'),
   client: source('client/index.ts'),
   bcache: source('bcache/index.ts'),
@@ -43,7 +43,7 @@ const programs = {
   'dcache-bin': source('bin/dcache.ts'),
   'dcache-client-bin': source('bin/dcache-client.ts'),
   'healthcheck-bin': source('bin/healthcheck.ts'),
-  'io-worker': source('server/io/io-worker.ts'),
+  'io-worker': source('server/api/io/io-worker.ts'),
 };
 
 const last = join(lib, 'THIRD-PARTY-LICENSES.txt');
@@ -61,7 +61,7 @@ function isMade() {
   const inputs = [
     ...sources,
     ...globSync('scripts/build/*', { cwd: root }),
-    'src/server/page/public',
+    'src/server/observe/page/public',
     'package-lock.json',
   ];
   return inputs.every((path) => statSync(join(root, path)).mtimeMs <= madeMs);
@@ -110,8 +110,8 @@ const moved = {
         if (!text.includes(from)) throw new Error(`${path} no longer reads ${from}: update scripts/build/bundle.mjs`);
         return { contents: text.replaceAll(from, to), loader: 'default' };
       });
-    change(/src\/server\/page\/files\.ts$/, './public/', './page/');
-    change(/src\/server\/io\/thread-handle\.ts$/, './io-worker.ts', './io-worker.js');
+    change(/src\/server\/observe\/page\/files\.ts$/, './public/', './page/');
+    change(/src\/server\/api\/io\/thread-handle\.ts$/, './io-worker.ts', './io-worker.js');
     change(/src\/raft\/disk\/write-worker\.ts$/, './write-worker.ts', './write-worker.js');
     change(/grpc-health-check\/build\/src\/health\.js$/, '/../../proto', '/proto');
     change(/@grpc\/reflection\/build\/src\/implementations\/reflection-v1(alpha)?\.js$/, '../../proto/', './proto/');
@@ -248,7 +248,7 @@ writeFileSync(
     .replace(/^export const (\w+) =/gm, 'exports.$1 ='),
 );
 
-cpSync(source('server/page/public'), join(lib, 'page'), { recursive: true });
+cpSync(source('server/observe/page/public'), join(lib, 'page'), { recursive: true });
 for (const folder of ['grpc-health-check/proto', '@grpc/reflection/build/proto'])
   cpSync(join(root, 'node_modules', folder), join(lib, 'proto'), { recursive: true });
 rmSync(join(lib, 'proto/sample'), { recursive: true });

@@ -23,7 +23,8 @@ const arrows = {
   state: ['#base', '#raft', '#store', '#protocol'],
   backup: ['#base', '#protocol', '#state'],
   redis: ['#base', '#store', '#protocol', '#state', '#lua'],
-  server: ['#base', '#raft', '#serf', '#store', '#mux', '#grpc', '#protocol', '#state', '#redis', '#backup'],
+  engine: ['#base', '#store', '#protocol', '#state', '#redis'],
+  server: ['#base', '#raft', '#serf', '#store', '#mux', '#grpc', '#protocol', '#state', '#redis', '#backup', '#engine'],
   embedded: ['#base', '#raft', '#store', '#protocol', '#state', '#redis', '#backup', '#server'],
   client: ['#base', '#grpc', '#protocol', '#backup'],
   bcache: ['#base', '#serf'],
@@ -37,12 +38,13 @@ const entries = {
   '#embedded/run': ['bin'],
   '#server/simulation': ['sim'],
   '#raft/testing': ['sim'],
+  '#engine/address': ['server'],
   '#grpc/client': ['client'],
   '#client/simulation': ['sim'],
-  '#protocol/commands': ['state', 'backup', 'redis', 'server', 'embedded'],
+  '#protocol/commands': ['state', 'backup', 'redis', 'engine', 'server', 'embedded'],
   '#base/local-nodes': ['embedded', 'client'],
   '#base/sync-file': ['raft', 'serf', 'backup', 'bcache', 'client'],
-  '#base/text-file': ['server', 'embedded', 'client'],
+  '#base/text-file': ['engine', 'server', 'embedded', 'client'],
   '#base/data-directory': ['raft', 'serf', 'backup', 'server', 'embedded', 'client'],
   '#redis/thread': ['server', 'embedded'],
   '#server/embedding/application': ['embedded'],
@@ -53,6 +55,7 @@ const entries = {
 const testEntries = {
   '#grpc/client': ['server'],
   '#raft/testing': ['server'],
+  '#server/test': ['engine'],
   '#state/testing': ['redis', 'server'],
 };
 /**
@@ -70,7 +73,7 @@ const single = [
   {
     what: 'what a gossip tag means',
     pattern: /^(?!\s*(\/?\*|\/\/)).*(\.tags\b|\btags\??\.\w|\btags [,}]|[{,] tags,|setTags\(\{)/,
-    home: 'src/server/members/announcement.ts',
+    home: 'src/server/cluster/gossip/announcement.ts',
   },
   {
     what: 'whether an entry has expired',
@@ -90,22 +93,22 @@ const single = [
   {
     what: 'which time to live a write gets by default',
     pattern: /\bwithDefaultTtl\((?!command: |write, )/,
-    home: 'src/server/group/request-gate.ts',
+    home: 'src/server/serving/request-gate.ts',
   },
   {
     what: 'how a node starts and stops',
     pattern: /\bnew Security\(|\bdescribeTakenPorts\((?!$|error: )/,
-    home: 'src/server/lifecycle/lifecycle.ts',
+    home: 'src/server/node/lifecycle/lifecycle.ts',
   },
   {
     what: 'how a write gets a promise',
     pattern: /new Promise\b.*\.submit\(|commandBytes\(\w+\), resolve\b/,
-    home: 'src/server/log/write-receiver.ts',
+    home: 'src/protocol/write-receiver.ts',
   },
   {
     what: 'how a node describes itself',
     pattern: /\bnodeMetrics\((?!$)|\boverview\(\{/,
-    home: 'src/server/lifecycle/diagnostics.ts',
+    home: 'src/server/node/lifecycle/diagnostics.ts',
   },
 ];
 /** Shared test helpers. Only tests may import them. */
@@ -149,14 +152,14 @@ for (const [name, allowed] of Object.entries(arrows)) {
           faults.push(`${place}:${at + 1} would affect other fast tests: give the file the suffix .medium.test.ts`);
         const owner = owners[/\bnew (\w+)\(/.exec(line)?.[1]];
         if (
-          ['server', 'embedded', 'redis'].includes(name) &&
+          ['server', 'engine', 'embedded', 'redis'].includes(name) &&
           owner &&
           !isForTests &&
           file !== owner.replaceAll('/', sep)
         )
           faults.push(`${place}:${at + 1} repeats a rule of connections: use what ${owner} offers`);
         for (const { what, pattern, home } of isForTests ||
-        !['server', 'embedded', 'redis', 'state', 'store'].includes(name)
+        !['server', 'engine', 'embedded', 'redis', 'state', 'store'].includes(name)
           ? []
           : single)
           if (pattern.test(line) && place !== home)

@@ -130,7 +130,7 @@ async function nestjs() {
 }
 
 async function redis() {
-  const { startRedis } = await import(join(root, 'src/server/solo/testing.ts'));
+  const { startRedis } = await import(join(root, 'src/server/node/solo/testing.ts'));
   const server = await startRedis();
   const servers = await Promise.all([0, 1].map(() => serve('redis/server.mjs', { PORT: 0, REDIS_URL: server.url })));
   edit('redis/server.mjs', 'made by', 'built by');

@@ -7,7 +7,7 @@ import { delimiter, join } from 'node:path';
 import { needPackagedNode, npmInstall } from '../interop/npm-install.mjs';
 
 const version = '26.0.0';
-const usualTests = ['mux', 'grpc', 'client', 'embedded', 'server/io', 'server/api'];
+const usualTests = ['mux', 'grpc', 'client', 'embedded', 'server/api'];
 const tests = process.argv.length > 2 ? process.argv.slice(2) : usualTests;
 
 needPackagedNode();

@@ -7,13 +7,13 @@ export const changeBugs = [
   {
     name: 'forgets-what-it-dropped',
     story: 'a watch from a position that is no longer in the ring gets the remaining changes, as if none were missing',
-    file: 'server/watch/change-ring.ts',
+    file: 'server/replica/watch/change-ring.ts',
     edits: [['this.#droppedThrough = oldest.last;', '']],
   },
   {
     name: 'drops-one-at-the-edge',
     story: 'a watch that searches its position skips the first change of a segment',
-    file: 'server/watch/change-ring.ts',
+    file: 'server/replica/watch/change-ring.ts',
     edits: [
       [
         'isBefore(position, positionOf(change))) return address;',
@@ -24,32 +24,32 @@ export const changeBugs = [
   {
     name: 'position-before-the-change',
     story: 'the position of a change is the position before it, so that another node sends the change again',
-    file: 'server/watch/watch-service.ts',
+    file: 'server/replica/watch/watch-service.ts',
     edits: [['count: place + 1', 'count: place']],
   },
   {
     name: 'watch-forgets-a-snapshot',
     story: 'a snapshot replaces the state, and watches are not told',
-    file: 'server/watch/change-feed.ts',
+    file: 'server/replica/watch/change-feed.ts',
     edits: [['this.#ring.restart(change.index);', ';']],
   },
   {
     name: 'acknowledges-before-caches-forget',
     story: 'a write is applied while near caches still hold the key',
-    file: 'server/log/group-commit.ts',
+    file: 'server/replica/log/write-batcher.ts',
     edits: [['if (admission.cleared)', 'if (false)']],
   },
   {
     name: 'keeps-what-is-being-written',
     options: steady,
     story: 'a near cache may keep a key while a write of it is in progress',
-    file: 'server/near/near-caches.ts',
+    file: 'server/replica/near/near-caches.ts',
     edits: [[' || this.#pendingWrites.has(name))', ')']],
   },
   {
     name: 'caches-before-it-knows-all-writes',
     story: 'a near cache may keep a key before earlier, unchecked writes are applied',
-    file: 'server/near/near-caches.ts',
+    file: 'server/replica/near/near-caches.ts',
     edits: [['!this.#isSettled || ', '']],
   },
   {
@@ -62,7 +62,7 @@ export const changeBugs = [
   {
     name: 'forgets-a-closed-cache',
     story: 'after a near cache loses its connection, its keys are ignored although its lease is still valid',
-    file: 'server/near/near-caches.ts',
+    file: 'server/replica/near/near-caches.ts',
     edits: [['if (leaseLeftMs === 0)', 'if (true)']],
   },
   {

@@ -3,7 +3,7 @@
 const core = 'raft/core/witness.ts';
 const witness = 'server/backup/failover/witness.ts';
 
-const assessment = 'server/health/assessment.ts';
+const assessment = 'server/cluster/health/assessment.ts';
 const oneFlaw = { disk: 'true', backups: 'shared', role: 'follower', 'second flaw': 'none' };
 
 export const failoverBugs = [
@@ -20,7 +20,7 @@ export const failoverBugs = [
     story: 'a minority takes over its own directory',
     episode: 'separate backups',
     case: { size: '3', disk: 'false' },
-    file: 'server/members/cluster-action.ts',
+    file: 'server/cluster/bootstrap/cluster-action.ts',
     edits: [['backup.isSeparate', 'false']],
   },
   {
@@ -36,7 +36,7 @@ export const failoverBugs = [
     story: 'abandoned nodes depose the survivor',
     episode: 'return after a takeover',
     case: { size: '3' },
-    file: 'server/members/recovery.ts',
+    file: 'server/cluster/recovery/recovery.ts',
     edits: [['takeoverTermOf(log.status())', '0']],
   },
   {
@@ -52,7 +52,7 @@ export const failoverBugs = [
     story: 'a follower that cannot read stays ready',
     episode: 'disk faults',
     case: { size: '3', fault: 'full log', extent: 'one', role: 'follower' },
-    file: 'server/health/node-health.ts',
+    file: 'server/cluster/health/node-health.ts',
     edits: [['report?.appliedIndex ?? commitIndex', '0']],
   },
   {
@@ -60,7 +60,7 @@ export const failoverBugs = [
     story: 'a follower stays ready as long as it makes any progress',
     episode: 'disk faults',
     case: { size: '3', fault: 'slow machine', extent: 'one', role: 'follower' },
-    file: 'server/health/node-health.ts',
+    file: 'server/cluster/health/node-health.ts',
     edits: [['new LagWatch(threshold);\n    this.#termLag', 'new LagWatch(9 * threshold);\n    this.#termLag']],
   },
   {
@@ -68,7 +68,7 @@ export const failoverBugs = [
     story: 'stalled storage removes nodes that serve reads',
     episode: 'disk faults',
     case: { size: '3', fault: 'hung', extent: 'all', role: 'leader' },
-    file: 'server/group/group.ts',
+    file: 'server/replica/replica.ts',
     edits: [['this.health.node.checkStuck()', 'this.health.node.checkStuck() ?? this.health.assessment.outage']],
   },
   {
@@ -85,7 +85,7 @@ export const failoverBugs = [
     episode: 'abandoned writes',
     check: 'linearizability',
     case: { place: 'waiting' },
-    file: 'server/health/abandoned-writes.ts',
+    file: 'server/serving/abandoned-writes.ts',
     edits: [['leftAtMs - sentAtMs >= minWaitMs || (mayBeLate && leftAtMs >= this.#lateInput.sinceMs)', 'false']],
   },
   {
@@ -94,7 +94,7 @@ export const failoverBugs = [
     episode: 'abandoned writes',
     check: 'linearizability',
     case: { place: 'socket' },
-    file: 'server/health/abandoned-writes.ts',
+    file: 'server/serving/abandoned-writes.ts',
     edits: [
       ['mayBeLate ? this.#hold(caller) : undefined', 'undefined'],
       ['hasOtherNodes() ? this.#hold(caller) : undefined', 'hasOtherNodes() ? undefined : undefined'],
@@ -115,7 +115,7 @@ export const failoverBugs = [
     episode: 'abandoned writes',
     check: 'linearizability',
     case: { place: 'forwarded' },
-    file: 'server/group/leader-loss.ts',
+    file: 'server/serving/leader-loss.ts',
     edits: [['links.reset(lost.leader)', 'void 0']],
   },
   {
@@ -123,7 +123,7 @@ export const failoverBugs = [
     story: 'a node that is cut off keeps failing the commands of its clients',
     episode: 'failed node',
     case: { size: '3', kind: 'server', fault: 'partition' },
-    file: 'server/health/local-outage.ts',
+    file: 'server/serving/local-outage.ts',
     edits: [['return this.#unreachable.size >', 'return 0 >']],
   },
   {
@@ -139,7 +139,7 @@ export const failoverBugs = [
     story: 'the last running node disconnects its clients',
     episode: 'failed node',
     case: { size: '3', kind: 'server', fault: 'others frozen' },
-    file: 'server/health/local-outage.ts',
+    file: 'server/serving/local-outage.ts',
     edits: [['this.#unreachable.size >', 'silentVoters.length >']],
   },
   {
@@ -171,7 +171,7 @@ export const failoverBugs = [
     story: 'the status succeeds while the leader rejects all growth',
     episode: 'disk faults',
     case: { size: '3', fault: 'full volume', extent: 'all', role: 'leader' },
-    file: 'server/health/cluster-health.ts',
+    file: 'server/cluster/health/cluster-health.ts',
     edits: [['volume.isFull', 'false']],
   },
   {
@@ -179,7 +179,7 @@ export const failoverBugs = [
     story: 'the status succeeds while a majority cannot extend its log',
     episode: 'disk faults',
     case: { size: '3', fault: 'full log', extent: 'majority', role: 'follower' },
-    file: 'server/health/cluster-health.ts',
+    file: 'server/cluster/health/cluster-health.ts',
     edits: [['isLogFull || isVolumeFull', 'isVolumeFull']],
   },
   {
@@ -187,7 +187,7 @@ export const failoverBugs = [
     story: 'the status succeeds while nothing is committed',
     episode: 'disk faults',
     case: { size: '3', fault: 'hung', extent: 'all', role: 'leader' },
-    file: 'server/health/cluster-health.ts',
+    file: 'server/cluster/health/cluster-health.ts',
     edits: [['this.#commits.isLagging', 'false']],
   },
   {
@@ -235,7 +235,7 @@ export const failoverBugs = [
     story: 'an ordinary deployment leaves a lost node in the status',
     episode: 'healthy after deployments',
     case: { end: 'kill' },
-    file: 'server/members/lost-nodes.ts',
+    file: 'server/cluster/membership/lost-nodes.ts',
     edits: [["? 'left' :", '? member.status :']],
   },
   {
@@ -298,7 +298,7 @@ export const failoverBugs = [
     story: 'the term of a candidate counts instead of the term of its log',
     episode: 'race for the vote',
     file: witness,
-    edits: [['lastTerm >= head.term', 'group.log.status().term >= head.term']],
+    edits: [['lastTerm >= head.term', 'replica.log.status().term >= head.term']],
   },
   {
     name: 'votes-without-a-condition',
@@ -362,7 +362,7 @@ export const failoverBugs = [
     name: 'refuses-scripts-while-confirming',
     story: 'a script gets an error while the leader confirms its lease, although other commands wait',
     episode: 'lease that is confirmed',
-    file: 'server/group/request-gate.ts',
+    file: 'server/serving/request-gate.ts',
     edits: [['return this.tryAdmit() ? undefined : this.#waitForAdmission();', 'this.check();']],
   },
   {
@@ -470,7 +470,7 @@ export const failoverBugs = [
       sequel: 'restart',
       work: 'none',
     },
-    file: 'server/members/recovery-plan.ts',
+    file: 'server/cluster/recovery/recovery-plan.ts',
     edits: [['view.hasWitness &&', 'false &&']],
   },
 ].map((bug) => ({ ...bug, simulation: 'backups' }));

@@ -29,7 +29,7 @@ const unitBugs = [
   {
     name: 'swaps-the-kinds-of-disks',
     story: 'a one-off container outranks a volume',
-    file: 'server/members/disk-kind.ts',
+    file: 'server/cluster/bootstrap/disk-kind.ts',
     edits: [["'directory' : 'volume'", "'volume' : 'directory'"]],
   },
   {

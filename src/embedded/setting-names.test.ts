@@ -23,7 +23,7 @@ const isOfRun = (id: string): boolean => flags.some(({ name }) => name === id) |
 
 /** The command line of the server, and checks of settings that only a server has. */
 const serverFiles =
-  /src\/server\/(cli|engine|solo|security|peers\/unproven|settings\/(table|command|effective|thread|config|options))/;
+  /src\/server\/(node\/(cli|engine|solo)|cluster\/peers\/unproven|config\/(security|settings\/(table|command|effective|thread|config|options)))/;
 /** Only embedded nodes run this code. */
 const embeddedFiles = /\/embedded\/|api\/(client-tls|plain-clients)/;
 /** Messages mention these flags only if they have a value that no embedded node has. */

@@ -8,7 +8,7 @@ import { HungDiskPolicy } from './hung-disk-policy.ts';
 import { Applier } from './loop/applier.ts';
 import { CoreLoop } from './loop/core-loop.ts';
 import { ticksUntilWakeUp } from './loop/pace.ts';
-import { Handover } from './members/handover.ts';
+import { LeadershipTransfer } from './members/leadership-transfer.ts';
 import { LearnerFeed } from './members/learner-feed.ts';
 import type { ResolvedOptions } from './options.ts';
 import { Lease } from './read/lease.ts';
@@ -25,7 +25,7 @@ const ticksPerIdlePoll = 20;
 /**
  * Creates the parts of a node and connects them: `core-loop.ts` runs the core, `applier.ts` applies entries, `reads.ts`
  * and `read-lease.ts` handle reads, and `snapshots.ts` transfers snapshots and compacts the
- * log. `members/handover.ts` transfers the leadership, on request or when a disk policy says so. The driver
+ * log. `members/leadership-transfer.ts` transfers the leadership, on request or when a disk policy says so. The driver
  * itself passes ticks to these parts, emits the node's events and collects its statistics.
  *
  * This class is internal; `node.ts` contains the public API.
@@ -41,7 +41,7 @@ export class Driver<Reply> {
   readonly lease: Lease;
   /** Lets a voter serve reads without contacting a quorum. */
   readonly readLease: ReadLease;
-  readonly handover: Handover;
+  readonly transfer: LeadershipTransfer;
   readonly fullDisk: FullDiskPolicy;
   /**
    * Called when the leader may have failed or the membership has changed, so that an idle node resumes normal ticking.
@@ -76,7 +76,7 @@ export class Driver<Reply> {
       members: () => this.applier.snapshotMetadata.confState,
       startRound: () => this.reads.startRound(),
     });
-    this.handover = new Handover({
+    this.transfer = new LeadershipTransfer({
       ...options,
       electionTimeoutMs: this.electionTimeoutMs,
       core: () => this.core,
@@ -89,8 +89,8 @@ export class Driver<Reply> {
       ...options,
       electionTimeoutMs: this.electionTimeoutMs,
       core: () => this.core,
-      transfer: (to) => this.handover.begin('full disk', to),
-      successor: () => this.handover.pendingSuccessor,
+      transfer: (to) => this.transfer.begin('full disk', to),
+      successor: () => this.transfer.pendingSuccessor,
     });
     this.proposals = new Proposals(options);
     this.applier = this.#makeApplier();
@@ -221,8 +221,8 @@ export class Driver<Reply> {
       this.fullDisk.poll();
       const { isFull } = this.#options.storage;
       const progress = { writingForMs: this.loop.writingForMs, isFull, appliedIndex: this.applier.index };
-      if (this.#hungDisk.tick(ticks, this.core, progress)) this.handover.begin('hung disk');
-      this.handover.tick();
+      if (this.#hungDisk.tick(ticks, this.core, progress)) this.transfer.begin('hung disk');
+      this.transfer.tick();
       this.#ticks += ticks;
       // True whenever the tick count has reached or passed another multiple of the interval.
       if (this.#ticks % ticksPerIdlePoll < ticks) this.snapshots.compactor.compactIfIdle();
@@ -267,7 +267,7 @@ export class Driver<Reply> {
     // The cause lets callers distinguish a stopped node from a timeout.
     this.proposals.failAll(reason, cause ?? new RaftError('stopped', reason));
     this.reads.failAll(new RaftError('stopped', reason, { cause }));
-    this.handover.fail(new RaftError('stopped', reason, { cause }));
+    this.transfer.fail(new RaftError('stopped', reason, { cause }));
     this.learnerFeed.stop();
     this.#loop?.stop();
     this.snapshots.exchange.stop();
@@ -392,8 +392,8 @@ export class Driver<Reply> {
     this.readLease.close();
     const { term } = this.core;
     if (before.role === Role.leader && softState.role !== Role.leader) {
-      this.proposals.onLeadershipEnded(this.handover.term);
-      this.handover.onLeadershipEnded();
+      this.proposals.onLeadershipEnded(this.transfer.term);
+      this.transfer.onLeadershipEnded();
     }
     // Check the disk before the first write: a node with a full disk can become leader if no other can.
     if (softState.role === Role.leader) this.fullDisk.poll();

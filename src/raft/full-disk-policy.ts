@@ -5,7 +5,7 @@ import type { PeerStatus, Status } from './core/ready.ts';
 import type { RaftError } from './errors.ts';
 import type { LogStorage } from './log/storage.ts';
 import { bestSuccessor } from './members/membership.ts';
-import { diskFullError, handingOverError } from './write/refusals.ts';
+import { diskFullError, transferringError } from './write/refusals.ts';
 
 export interface FullDiskPolicyOptions {
   readonly storage: Pick<LogStorage, 'isFull'>;
@@ -94,7 +94,7 @@ export class FullDiskPolicy {
   checkWritable(): RaftError | undefined {
     if (this.#isFull || this.#options.storage.isFull) this.poll();
     if (this.#writeState === 'open') return undefined;
-    return this.#writeState === 'transferring' ? handingOverError() : diskFullError(this.#options.core().status());
+    return this.#writeState === 'transferring' ? transferringError() : diskFullError(this.#options.core().status());
   }
 
   /** Calls `poll` if the disk has filled up or regained space. Call it in every iteration of the core loop. */

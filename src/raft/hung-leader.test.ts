@@ -51,9 +51,9 @@ test('a leader with a hung disk hands over only to voters that can store their v
     cluster.writeMs.set(1, 5_000).set(2, followerMs).set(3, followerMs);
     leader.propose(utf8('a=1')).catch(() => {});
     for (let i = 0; i < 150; i++) await cluster.tick();
-    const hasHandedOver = [2, 3].some((id) => cluster.node(id).status().term > term);
+    const hasTransferred = [2, 3].some((id) => cluster.node(id).status().term > term);
     await cluster.during(cluster[Symbol.asyncDispose]());
-    assert.equal(hasHandedOver, handsOver, `writes of ${followerMs} ms`);
+    assert.equal(hasTransferred, handsOver, `writes of ${followerMs} ms`);
   }
 });
 
@@ -82,7 +82,7 @@ test('a leader whose hung disk keeps it from applying entries hands over even to
     if (i % 10 === 0) leader.propose(i < 40 ? large : utf8('a=1')).catch(() => {});
     await cluster.tick();
   }
-  const hasHandedOver = [2, 3].some((id) => cluster.node(id).status().term > term);
+  const hasTransferred = [2, 3].some((id) => cluster.node(id).status().term > term);
   await cluster.during(cluster[Symbol.asyncDispose]());
-  assert.ok(hasHandedOver);
+  assert.ok(hasTransferred);
 });

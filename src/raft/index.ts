@@ -42,7 +42,7 @@ export { RaftError, type RaftErrorCode, type RaftErrorDetails } from './errors.t
 export type { HistogramSnapshot } from './histogram.ts';
 export { type LogStorage, MemoryStorage, type SnapshotFile, type StoredSnapshot } from './log/storage.ts';
 export { largeEntryBytes } from './loop/busy.ts';
-export type { HandoverReason } from './members/handover.ts';
+export type { TransferReason } from './members/leadership-transfer.ts';
 export type { MembershipChange } from './members/membership.ts';
 export { FrameKind } from './net/frame.ts';
 export {

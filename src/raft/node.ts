@@ -6,7 +6,7 @@ import { Driver } from './driver.ts';
 import { RaftError } from './errors.ts';
 import type { CoreLoop } from './loop/core-loop.ts';
 import { quietAfterTicks } from './loop/pace.ts';
-import type { HandoverReason } from './members/handover.ts';
+import type { TransferReason } from './members/leadership-transfer.ts';
 import type { FeedMessage } from './members/learner-feed.ts';
 import {
   isNoOp,
@@ -294,9 +294,9 @@ export class RaftNode<Reply> extends EventEmitter<RaftEvents> {
    * Resolves when this node is no longer the leader. Rejects with `busy` if no voter takes over within two election
    * timeouts, and with `disk-full` if every possible successor has a full disk, except for a `shutdown`.
    */
-  async transferLeadership(to?: NodeId, reason: HandoverReason = 'request'): Promise<void> {
+  async transferLeadership(to?: NodeId, reason: TransferReason = 'request'): Promise<void> {
     this.#assertRunning();
-    await this.#driver.handover.request(reason, to);
+    await this.#driver.transfer.request(reason, to);
   }
 
   /**

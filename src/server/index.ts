@@ -10,17 +10,17 @@
  * process.once('SIGINT', () => server.stop());
  * ```
  *
- * Read next: `node/server-node.ts` (the components of a node), `group/group.ts` (its replica of the cache),
- * `group/router.ts` (which node handles a request), `#state` (the replicated state), `members/membership.ts` and
- * `members/reconcile.ts` (the members of the cluster).
+ * Read next: `node/server-node.ts` (the components of a node), `replica/replica.ts` (its copy of the cache),
+ * `replica/write-path.ts` (the route of a write), `#state` (the replicated state), `cluster/membership/membership.ts` and
+ * `cluster/membership/reconcile.ts` (the members of the cluster).
  */
 
 /** The replicated state without a server, for simulations and tools. */
 export { CacheStateMachine } from '#state';
 export type { BackupHooks, BackupStatus } from './backup/hooks.ts';
-export { main } from './cli/main.ts';
-export type { ServerContext } from './context/server-context.ts';
+export type { ServerOptions } from './config/settings/options.ts';
+export type { WrittenOptions } from './config/settings/program-options.ts';
+export { main } from './node/cli/main.ts';
+export type { ServerContext } from './node/context/server-context.ts';
 export { Server } from './node/server.ts';
 export type { ServerStatus } from './observe/status.ts';
-export type { ServerOptions } from './settings/options.ts';
-export type { WrittenOptions } from './settings/program-options.ts';

@@ -6,6 +6,7 @@ import '#redis/thread';
 import { Tracing } from './observe/tracing.ts';
 
 export { Archive, BackupError, type Content, type ObjectStorage, rebuild } from '#backup';
+export { toReply } from '#engine';
 export { crc64, ReplyReader, ServerError, type ServerReply } from '#protocol/commands';
 export {
   type Argument,
@@ -27,25 +28,24 @@ export { CacheStateMachine, Overlay, renewalRevisionStep, type StampListener, wr
 export { nearCall, nearReads } from './api/grpc/near.ts';
 export { watchCall } from './api/grpc/watch.ts';
 export { withIdempotency } from './api/http/idempotency.ts';
-export type { ServerContext } from './context/server-context.ts';
-export { toReply } from './engine/wire/reply.ts';
-export type { Group } from './group/group.ts';
-export type { Links } from './group/group-options.ts';
-export { handlePeerFrame } from './group/peer-frames.ts';
-export { LeaseView } from './lease/lease-view.ts';
-export { createNodeContext } from './lifecycle/lifecycle.ts';
-export { LocalLog } from './log/local-log.ts';
-export { Volume } from './log/volume.ts';
-export type { Gossip } from './members/gossip.ts';
-export { SupersededError } from './members/seniority.ts';
-export { epochOf } from './members/takeover.ts';
-export { targetVoterCount } from './members/voters.ts';
+export { SupersededError } from './cluster/bootstrap/seniority.ts';
+export type { Gossip } from './cluster/gossip/gossip.ts';
+export { targetVoterCount } from './cluster/membership/voters.ts';
+export { featureLevel, type PeerTime } from './cluster/peers/handshake.ts';
+export { epochOf } from './cluster/recovery/takeover.ts';
+export type { ServerOptions } from './config/settings/options.ts';
 export type { ClusterNode } from './node/cluster-node.ts';
+export type { ServerContext } from './node/context/server-context.ts';
+export { createNodeContext } from './node/lifecycle/lifecycle.ts';
 export type { Platform } from './node/platform.ts';
 export { Supervisor } from './node/supervisor.ts';
 export { sumOfPorts } from './observe/port-stats.ts';
-export { featureLevel, type PeerTime } from './peers/handshake.ts';
-export type { ServerOptions } from './settings/options.ts';
-export { isBefore, type Position, parsePosition } from './watch/position.ts';
+export { LeaseView } from './replica/lease/lease-view.ts';
+export { LocalLog } from './replica/log/local-log.ts';
+export { Volume } from './replica/log/volume.ts';
+export { handlePeerFrame } from './replica/peer-frames.ts';
+export type { Replica } from './replica/replica.ts';
+export type { Links } from './replica/replica-options.ts';
+export { isBefore, type Position, parsePosition } from './replica/watch/position.ts';
 
 await new Tracing().load();

@@ -11,8 +11,8 @@ import { HEADER_BYTES } from './collection/collection-header.ts';
 import { growthInTrees } from './collection/collections.ts';
 import { hasItemTrees } from './collection/entry-parts.ts';
 import type { StoredCollection } from './collection/stored-collection.ts';
-import type { Engine } from './engine/engine.ts';
-import { assign, edit, expireFields } from './engine/rewrite.ts';
+import type { Keyspace } from './keyspace/keyspace.ts';
+import { assign, edit, expireFields } from './keyspace/rewrite.ts';
 import { ENTRY_OVERHEAD_BYTES } from './options.ts';
 import type { ExpiredFields, SetMeta } from './types.ts';
 
@@ -21,10 +21,10 @@ import type { ExpiredFields, SetMeta } from './types.ts';
  * caller can spread long work over several event loop turns.
  */
 export abstract class CollectionStore {
-  protected engine: Engine;
+  protected keyspace: Keyspace;
 
-  constructor(engine: Engine) {
-    this.engine = engine;
+  constructor(keyspace: Keyspace) {
+    this.keyspace = keyspace;
   }
 
   /**
@@ -40,16 +40,16 @@ export abstract class CollectionStore {
     change: (draft: CollectionDraft) => boolean,
     newExpiresAtMs: number = 0,
   ): void {
-    edit(this.engine, key, type, revision, change, newExpiresAtMs);
+    edit(this.keyspace, key, type, revision, change, newExpiresAtMs);
   }
 
   /** Returns an upper bound on how many bytes the store grows if `added` is put into a key's collection. */
   growthOf(key: Uint8Array, type: CollectionType, added: readonly Item[]): number {
-    const engine = this.engine;
-    const id = engine.find(key);
-    // `find` has loaded the entry into `engine.record`. Growth in trees does not depend on the existing items.
-    if (id !== 0 && hasItemTrees(engine.record.flags)) return growthInTrees(type, key.length, added);
-    return engine.collections.growthOf(id === 0 ? undefined : engine.openCollection(id), type, key.length, added);
+    const keyspace = this.keyspace;
+    const id = keyspace.find(key);
+    // `find` has loaded the entry into `keyspace.record`. Growth in trees does not depend on the existing items.
+    if (id !== 0 && hasItemTrees(keyspace.record.flags)) return growthInTrees(type, key.length, added);
+    return keyspace.collections.growthOf(id === 0 ? undefined : keyspace.openCollection(id), type, key.length, added);
   }
 
   /**
@@ -57,12 +57,12 @@ export abstract class CollectionStore {
    * more memory.
    */
   growthOfTimes(key: Uint8Array, fields: readonly Uint8Array[]): number {
-    const engine = this.engine;
-    const id = engine.find(key);
-    const times = id === 0 ? undefined : engine.openCollection(id)?.times;
+    const keyspace = this.keyspace;
+    const id = keyspace.find(key);
+    const times = id === 0 ? undefined : keyspace.openCollection(id)?.times;
     const added = fields.filter((field) => !times?.has(field)).map((field) => item(field));
     // The times are a sorted set within the hash's entry, so their key length is 0.
-    return added.length === 0 ? 0 : engine.collections.growthOf(times, CollectionType.sortedSet, 0, added);
+    return added.length === 0 ? 0 : keyspace.collections.growthOf(times, CollectionType.sortedSet, 0, added);
   }
 
   /**
@@ -71,7 +71,7 @@ export abstract class CollectionStore {
    * call.
    */
   expireFields(revision: number, maxCount: number): ExpiredFields | undefined {
-    return expireFields(this.engine, revision, maxCount);
+    return expireFields(this.keyspace, revision, maxCount);
   }
 
   /**
@@ -85,7 +85,7 @@ export abstract class CollectionStore {
     combining: Combining,
   ): Steps<CollectionDraft> {
     const sources = collections as readonly (StoredCollection | undefined)[];
-    return this.engine.collections.combining(type, sources, combining);
+    return this.keyspace.collections.combining(type, sources, combining);
   }
 
   /**
@@ -93,17 +93,17 @@ export abstract class CollectionStore {
    * result belongs to no key, as with `combining`.
    */
   parting(collection: Collection, rank: number, count: number): Steps<CollectionDraft> {
-    return this.engine.collections.copyingRange(collection as StoredCollection, rank, count);
+    return this.keyspace.collections.copyingRange(collection as StoredCollection, rank, count);
   }
 
   /** Copies a collection in constant time. The copy belongs to no key, and can be modified in steps. */
   twin(collection: Collection): CollectionDraft {
-    return this.engine.collections.clone(collection as StoredCollection);
+    return this.keyspace.collections.clone(collection as StoredCollection);
   }
 
   /** Whether a collection predates a `clear` or `restore`, and can therefore no longer be stored. */
   hasLost(collection: Collection): boolean {
-    return (collection as StoredCollection).memory !== this.engine.collections.memory;
+    return (collection as StoredCollection).memory !== this.keyspace.collections.memory;
   }
 
   /** Returns an upper bound on how many bytes `assign` adds to the store. */
@@ -116,7 +116,7 @@ export abstract class CollectionStore {
    * Ignores the limits.
    */
   assign(key: Uint8Array, collection: CollectionDraft, { revision, expiresAtMs = 0 }: SetMeta): void {
-    assign(this.engine, key, collection as StoredCollection, revision, expiresAtMs);
+    assign(this.keyspace, key, collection as StoredCollection, revision, expiresAtMs);
   }
 
   /** Frees a collection that is not assigned to a key. */
@@ -130,11 +130,11 @@ export abstract class CollectionStore {
    * change. Attempts can be nested.
    */
   attempt<Result>(run: () => Result): Result {
-    return this.engine.collections.memory.attempt(run);
+    return this.keyspace.collections.memory.attempt(run);
   }
 
   /** Creates an empty collection that is not assigned to a key. */
   newDraft(type: CollectionType): CollectionDraft {
-    return this.engine.collections.create(type);
+    return this.keyspace.collections.create(type);
   }
 }

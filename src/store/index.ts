@@ -13,7 +13,7 @@
  * store.advance(5_000); // 1: one entry has expired
  * ```
  *
- * Reading order: `types.ts`, `options.ts`, `engine/engine.ts` (which connects the parts), then the parts: `records`,
+ * Reading order: `types.ts`, `options.ts`, `keyspace/keyspace.ts` (which connects the parts), then the parts: `records`,
  * `eviction`, `expiry` and `snapshot`. An entry can have a hash, set, sorted set, list or stream instead of a value:
  * `collection/collections.ts`, then `tree.ts`. The directory `large` contains the optimizations for large values.
  */

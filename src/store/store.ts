@@ -1,9 +1,11 @@
 import { assert, Copies, collectionTypeOf, copyBytes, maxEagerBytes, withLarge } from '#base';
 import { CollectionStore } from './collection-store.ts';
-import { drain } from './engine/drain.ts';
-import { Engine } from './engine/engine.ts';
-import { allocatedBytesOf, isWorthRebuilding, tidy } from './engine/engine-memory.ts';
-import { openView } from './engine/engine-view.ts';
+import type { SharedMisses } from './eviction/miss-sample.ts';
+import { seededHash } from './hashing/hash.ts';
+import { drain } from './keyspace/drain.ts';
+import { Keyspace } from './keyspace/keyspace.ts';
+import { allocatedBytesOf, isWorthRebuilding, tidy } from './keyspace/keyspace-memory.ts';
+import { openView } from './keyspace/keyspace-view.ts';
 import {
   advance,
   makeRoom,
@@ -13,14 +15,12 @@ import {
   setEvictionVersion,
   setMaxBytes,
   unevictableSizeOf,
-} from './engine/limits.ts';
-import { copy, deleteDuplicates, deleteGroup, exchange, findKey, move } from './engine/rewrite.ts';
-import { metaOf, scan, scanFrom } from './engine/scan.ts';
-import { noteMiss, noteMisses, resizeSmallQueue, takeMissedBytes } from './engine/small-queue.ts';
-import { stateHashOf } from './engine/state-hash.ts';
-import { StoredLargeValue } from './engine/stored-large-value.ts';
-import type { SharedMisses } from './eviction/miss-sample.ts';
-import { seededHash } from './hashing/hash.ts';
+} from './keyspace/limits.ts';
+import { copy, deleteDuplicates, deleteGroup, exchange, findKey, move } from './keyspace/rewrite.ts';
+import { metaOf, scan, scanFrom } from './keyspace/scan.ts';
+import { noteMiss, noteMisses, resizeSmallQueue, takeMissedBytes } from './keyspace/small-queue.ts';
+import { stateHashOf } from './keyspace/state-hash.ts';
+import { StoredLargeValue } from './keyspace/stored-large-value.ts';
 import {
   checkInteger,
   type EvictionPolicy,
@@ -67,10 +67,10 @@ const noValue = new Uint8Array();
 export class Store extends CollectionStore {
   #localSettings: LocalSettings;
   #onGone: GoneListener | undefined;
-  /** Statistics carried over from the engines that `clear` and `restore` replaced. */
+  /** Statistics carried over from the keyspaces that `clear` and `restore` replaced. */
   #pastEvictions = 0;
   #pastLostCollections = 0;
-  /** How many times the engine was replaced. Scan cursors include it, because entry IDs differ between engines. */
+  /** How many times the keyspace was replaced. Scan cursors include it, because entry IDs differ between keyspaces. */
   #generation = 0;
   /** The number of `tidy` calls since the last rebuild, or Infinity if there has been none. */
   #tidiesSinceRebuild = Number.POSITIVE_INFINITY;
@@ -90,7 +90,7 @@ export class Store extends CollectionStore {
   /** Creates an empty store. Throws a `TypeError` that names any invalid option. */
   constructor(options: StoreOptions = {}) {
     const { maxBytes, eviction, maxKeyBytes, maxValueBytes, ...local } = resolveOptions(options);
-    super(new Engine({ maxBytes, eviction, maxKeyBytes, maxValueBytes }, local));
+    super(new Keyspace({ maxBytes, eviction, maxKeyBytes, maxValueBytes }, local));
     this.#localSettings = local;
     this.setEvictionVersion(options.evictionVersion ?? latestEvictionVersion);
     this.#publish();
@@ -99,17 +99,17 @@ export class Store extends CollectionStore {
   /** Called for each entry that expires or is evicted, in the order of removal. */
   set onGone(listener: GoneListener | undefined) {
     this.#onGone = listener;
-    this.engine.onGone = listener;
+    this.keyspace.onGone = listener;
   }
 
   /** The current log time, as set by `advance`, in milliseconds. Initially 0. */
   get nowMs(): number {
-    return this.engine.nowMs;
+    return this.keyspace.nowMs;
   }
 
   /** The highest `liveBytes` since this object was created. Local, not replicated. */
   get peakBytes(): number {
-    return this.engine.peakBytes;
+    return this.keyspace.peakBytes;
   }
 
   /** Writes an entry, evicting others until it fits. Overwriting an existing key counts as an access. */
@@ -122,7 +122,7 @@ export class Store extends CollectionStore {
     if (flags >>> 0 !== flags) assert(false, `flags must be from 0 to 2^32-1, got ${flags}`);
     if (collectionTypeOf(flags) !== undefined)
       assert(false, `flags ${flags} are reserved for collections; use edit() to write a collection`);
-    return set(this.engine, key, value, revision, expiresAtMs, flags);
+    return set(this.keyspace, key, value, revision, expiresAtMs, flags);
   }
 
   /**
@@ -133,7 +133,7 @@ export class Store extends CollectionStore {
     const meta = this.peekMeta(key);
     assert(meta !== undefined && collectionTypeOf(meta.flags) === undefined, 'only an existing value can be patched');
     assert(Number.isSafeInteger(at) && at >= 0, 'the patch offset must be from 0 to 2^53-1');
-    return set(this.engine, key, bytes, revision, meta.expiresAtMs, meta.flags, at);
+    return set(this.keyspace, key, bytes, revision, meta.expiresAtMs, meta.flags, at);
   }
 
   /** Returns an entry with a copy of its value, or undefined if it is missing or has expired. */
@@ -150,15 +150,15 @@ export class Store extends CollectionStore {
   #readEntry(key: Uint8Array, maxCopiedBytes: number): Entry | undefined {
     const id = this.#findAndTrack(key);
     if (id === 0) return undefined;
-    const engine = this.engine;
-    const bytes = engine.read(id);
-    const { flags, valueAt, valueBytes, end } = engine.record;
-    const revision = engine.entries.revision(id);
-    const expiresAtMs = engine.expiresAtMs(id);
-    const collection = engine.collections.open(id, engine.record, bytes, engine.nowMs);
+    const keyspace = this.keyspace;
+    const bytes = keyspace.read(id);
+    const { flags, valueAt, valueBytes, end } = keyspace.record;
+    const revision = keyspace.entries.revision(id);
+    const expiresAtMs = keyspace.expiresAtMs(id);
+    const collection = keyspace.collections.open(id, keyspace.record, bytes, keyspace.nowMs);
     if (collection) return { revision, expiresAtMs, flags, valueBytes, value: noValue, collection };
     if (valueBytes > maxCopiedBytes)
-      return withLarge(new StoredLargeValue(engine, id, valueBytes), { revision, expiresAtMs, flags, valueBytes });
+      return withLarge(new StoredLargeValue(keyspace, id, valueBytes), { revision, expiresAtMs, flags, valueBytes });
     return { revision, expiresAtMs, flags, valueBytes, value: this.#copies.take(bytes, valueAt, end) };
   }
 
@@ -170,8 +170,8 @@ export class Store extends CollectionStore {
   getInto(key: Uint8Array, target: Uint8Array, offset: number = 0): number {
     const id = this.#findAndTrack(key);
     if (id === 0) return -1;
-    const bytes = this.engine.read(id);
-    const { valueAt, valueBytes, flags } = this.engine.record;
+    const bytes = this.keyspace.read(id);
+    const { valueAt, valueBytes, flags } = this.keyspace.record;
     if (collectionTypeOf(flags) !== undefined) return Number.POSITIVE_INFINITY;
     if (valueBytes <= target.length - offset) copyBytes(bytes, valueAt, target, offset, valueBytes);
     return valueBytes;
@@ -184,27 +184,27 @@ export class Store extends CollectionStore {
   view(key: Uint8Array): StoredValue | undefined {
     const id = this.#findAndTrack(key);
     if (id === 0) return undefined;
-    const engine = this.engine;
+    const keyspace = this.keyspace;
     const view = this.#view;
-    view.bytes = engine.read(id);
-    view.at = engine.record.valueAt;
+    view.bytes = keyspace.read(id);
+    view.at = keyspace.record.valueAt;
     view.length =
-      collectionTypeOf(engine.record.flags) === undefined ? engine.record.valueBytes : Number.POSITIVE_INFINITY;
-    view.flags = engine.record.flags;
-    view.expiresAtMs = engine.expiresAtMs(id);
-    view.revision = engine.entries.revision(id);
+      collectionTypeOf(keyspace.record.flags) === undefined ? keyspace.record.valueBytes : Number.POSITIVE_INFINITY;
+    view.flags = keyspace.record.flags;
+    view.expiresAtMs = keyspace.expiresAtMs(id);
+    view.revision = keyspace.entries.revision(id);
     return view;
   }
 
   /** Like `get`, without the value. Does not count as an access for `takeTouched`. */
   peekMeta(key: Uint8Array): EntryMeta | undefined {
-    const id = this.engine.find(key);
-    return id === 0 ? undefined : metaOf(this.engine, id);
+    const id = this.keyspace.find(key);
+    return id === 0 ? undefined : metaOf(this.keyspace, id);
   }
 
   /** Whether the key exists. Does not count as an access for `takeTouched`. */
   has(key: Uint8Array): boolean {
-    return this.engine.find(key) !== 0;
+    return this.keyspace.find(key) !== 0;
   }
 
   /**
@@ -212,23 +212,23 @@ export class Store extends CollectionStore {
    * Returns false if there is no such entry.
    */
   expire(key: Uint8Array, { revision, expiresAtMs = 0 }: Omit<SetMeta, 'flags'>): boolean {
-    return this.engine.updateExpiry(key, revision, expiresAtMs);
+    return this.keyspace.updateExpiry(key, revision, expiresAtMs);
   }
 
   /** Renames an entry, replacing any entry at `to`. The keys must differ, and `key` must exist. */
   move(key: Uint8Array, to: Uint8Array, revision: number): void {
-    move(this.engine, key, to, revision);
+    move(this.keyspace, key, to, revision);
   }
 
   /** Like `move`, but keeps the source entry. Copying a collection takes constant time. */
   copy(key: Uint8Array, to: Uint8Array, revision: number): void {
-    copy(this.engine, key, to, revision);
+    copy(this.keyspace, key, to, revision);
   }
 
   /** Returns an entry's logical size, which is what it counts towards `maxBytes`, or 0 if there is no such entry. */
   sizeOf(key: Uint8Array): number {
-    const id = this.engine.find(key);
-    return id === 0 ? 0 : this.engine.sizeOf(id);
+    const id = this.keyspace.find(key);
+    return id === 0 ? 0 : this.keyspace.sizeOf(id);
   }
 
   /**
@@ -236,20 +236,20 @@ export class Store extends CollectionStore {
    * entries that you are about to change.
    */
   makeRoom(growth: number): SetResult {
-    return makeRoom(this.engine, growth);
+    return makeRoom(this.keyspace, growth);
   }
 
   /** Deletes an entry. Returns whether it existed. */
   delete(key: Uint8Array): boolean {
-    return this.engine.delete(key);
+    return this.keyspace.delete(key);
   }
 
   /** Deletes all entries and the state of the eviction policy. Limits and log time do not change. */
   clear(): void {
-    const { settings, nowMs } = this.engine;
-    const engine = new Engine(settings, this.#localSettings);
-    engine.nowMs = nowMs;
-    this.#replaceEngine(engine);
+    const { settings, nowMs } = this.keyspace;
+    const keyspace = new Keyspace(settings, this.#localSettings);
+    keyspace.nowMs = nowMs;
+    this.#replaceKeyspace(keyspace);
   }
 
   /**
@@ -259,7 +259,7 @@ export class Store extends CollectionStore {
    */
   *drain(): Iterable<Entry & { readonly key: Uint8Array }> {
     try {
-      yield* drain(this.engine);
+      yield* drain(this.keyspace);
     } finally {
       this.clear();
     }
@@ -267,7 +267,7 @@ export class Store extends CollectionStore {
 
   /** Deletes all entries of a group, in about a microsecond each. */
   deleteGroup(group: number): void {
-    deleteGroup(this.engine, group);
+    deleteGroup(this.keyspace, group);
   }
 
   /**
@@ -276,22 +276,22 @@ export class Store extends CollectionStore {
    * room.
    */
   exchange(groups: readonly [number, number], toKey: (key: Uint8Array) => Uint8Array): void {
-    exchange(this.engine, groups, toKey);
+    exchange(this.keyspace, groups, toKey);
   }
 
   /** The first key of these groups that matches, in the eviction order. Visits all entries. */
   findKey(groups: readonly number[], matches: (key: Uint8Array) => boolean): Uint8Array | undefined {
-    return findKey(this.engine, groups, matches);
+    return findKey(this.keyspace, groups, matches);
   }
 
   /** Repairs the store after an `exchange` that has given two entries the same key. Visits all entries. */
   deleteDuplicates(onDamage?: DamageListener): void {
-    deleteDuplicates(this.engine, onDamage);
+    deleteDuplicates(this.keyspace, onDamage);
   }
 
   /** Returns the entry counts of a key group. See `StoreOptions.groupOf`. */
   countOf(group: number): EntryCount {
-    const { groupEntries, groupExpiring, groupTimedHashes } = this.engine;
+    const { groupEntries, groupExpiring, groupTimedHashes } = this.keyspace;
     return {
       entries: groupEntries[group] ?? 0,
       expiringEntries: groupExpiring[group] ?? 0,
@@ -302,20 +302,20 @@ export class Store extends CollectionStore {
   /**
    * Incrementally reclaims memory from deleted and expired entries, without changing the replicated state. Call it from
    * a timer. Records are compacted only if there have been no writes since the last call. If few entries remain in a
-   * lot of memory, they are copied to a new engine. Returns whether collection pages remain to be reclaimed.
+   * lot of memory, they are copied to a new keyspace. Returns whether collection pages remain to be reclaimed.
    */
   tidy(): boolean {
-    tidy(this.engine);
-    if (isWorthRebuilding(this.engine, ++this.#tidiesSinceRebuild)) this.#rebuild();
+    tidy(this.keyspace);
+    if (isWorthRebuilding(this.keyspace, ++this.#tidiesSinceRebuild)) this.#rebuild();
     // Drop the last view, which would keep a whole slab in memory.
     this.#view.bytes = noValue;
-    return this.engine.collections.memory.hasGarbage;
+    return this.keyspace.collections.memory.hasGarbage;
   }
 
   /** Records an access in the replicated state, if the key exists. Reads do not do this. */
   touch(key: Uint8Array): void {
-    const id = this.engine.find(key);
-    if (id !== 0) this.engine.touch(id);
+    const id = this.keyspace.find(key);
+    if (id !== 0) this.keyspace.touch(id);
   }
 
   /** Runs reads that count neither for `takeTouched` nor as misses. */
@@ -348,7 +348,7 @@ export class Store extends CollectionStore {
 
   /** Notes the result of `SharedReader.takeReads`, so that these reads count for `takeTouched`. */
   noteReads(hashes: Uint32Array): void {
-    noteReads(this.engine, hashes);
+    noteReads(this.keyspace, hashes);
   }
 
   /**
@@ -356,20 +356,20 @@ export class Store extends CollectionStore {
    * effect. The leader puts them into the log. This is a local sample of at most 8,192 keys, not replicated.
    */
   takeTouched(limit: number = Number.POSITIVE_INFINITY): Uint8Array[] {
-    return this.engine.touchSample.take(limit).map((id) => {
-      const bytes = this.engine.read(id);
-      return bytes.slice(this.engine.record.keyAt, this.engine.record.valueAt);
+    return this.keyspace.touchSample.take(limit).map((id) => {
+      const bytes = this.keyspace.read(id);
+      return bytes.slice(this.keyspace.record.keyAt, this.keyspace.record.valueAt);
     });
   }
 
   /** Records that a client tried to read a missing key. `get` does not do this, because writes also look up keys. */
   noteMiss(key: Uint8Array): void {
-    if (this.#trackedReads !== 'none') noteMiss(this.engine, key);
+    if (this.#trackedReads !== 'none') noteMiss(this.keyspace, key);
   }
 
   /** Like `noteMiss`, for the result of `SharedReader.takeMisses`. */
   noteMisses(misses: SharedMisses): void {
-    noteMisses(this.engine, misses);
+    noteMisses(this.keyspace, misses);
   }
 
   /**
@@ -380,7 +380,7 @@ export class Store extends CollectionStore {
    * must set `includesWrites` to false.
    */
   takeMissedBytes(includesWrites: boolean = true): number {
-    return takeMissedBytes(this.engine, includesWrites);
+    return takeMissedBytes(this.keyspace, includesWrites);
   }
 
   /**
@@ -389,8 +389,8 @@ export class Store extends CollectionStore {
    */
   resizeSmallQueue(bytes: number): void {
     assert(Number.isFinite(bytes), 'the small queue adjustment must be a finite number of bytes');
-    this.engine.history.noteAdjustment(bytes);
-    resizeSmallQueue(this.engine, bytes);
+    this.keyspace.history.noteAdjustment(bytes);
+    resizeSmallQueue(this.keyspace, bytes);
   }
 
   /**
@@ -398,7 +398,7 @@ export class Store extends CollectionStore {
    * of snapshots or `stateHash`. Save it alongside a snapshot, and pass it to `resizeSmallQueue` after restoring.
    */
   get extraSmallBytes(): number {
-    return this.engine.extraSmallBytes;
+    return this.keyspace.extraSmallBytes;
   }
 
   /**
@@ -408,7 +408,7 @@ export class Store extends CollectionStore {
    */
   advance(nowMs: number, budget: number = Number.POSITIVE_INFINITY): number {
     if (!(Number.isSafeInteger(nowMs) && nowMs >= 0)) assert(false, `nowMs must be from 0 to 2^53-1, got ${nowMs}`);
-    return advance(this.engine, nowMs, budget);
+    return advance(this.keyspace, nowMs, budget);
   }
 
   /**
@@ -418,7 +418,7 @@ export class Store extends CollectionStore {
   setTimeBack(nowMs: number, shiftMs: number): void {
     // Remove expired entries first, because they would otherwise reappear.
     this.advance(this.nowMs);
-    this.engine.nowMs = nowMs;
+    this.keyspace.nowMs = nowMs;
     // Publish the new time to readers in other threads.
     this.advance(nowMs);
     if (shiftMs > 0) this.#reduceExpiryTimes(shiftMs);
@@ -436,13 +436,13 @@ export class Store extends CollectionStore {
 
   /** The earliest expiry time of all entries, in log time. It can be in the past. Undefined if no entry expires. */
   nextKeyExpiryMs(): number | undefined {
-    const { first, firstMs } = this.engine.expiry;
+    const { first, firstMs } = this.keyspace.expiry;
     return first === 0 ? undefined : firstMs;
   }
 
   /** Like `nextKeyExpiryMs`, but also considers hash fields. */
   nextExpiryMs(): number | undefined {
-    const firstMs = Math.min(this.engine.expiry.firstMs, this.engine.fieldExpiry.firstMs);
+    const firstMs = Math.min(this.keyspace.expiry.firstMs, this.keyspace.fieldExpiry.firstMs);
     return firstMs === Number.POSITIVE_INFINITY ? undefined : firstMs;
   }
 
@@ -453,23 +453,23 @@ export class Store extends CollectionStore {
    * part of the operation, as for `advance`.
    */
   setMaxBytes(maxBytes: number, budget: number = Number.POSITIVE_INFINITY): number {
-    return setMaxBytes(this.engine, checkInteger('maxBytes', maxBytes, 0, Number.MAX_SAFE_INTEGER), budget);
+    return setMaxBytes(this.keyspace, checkInteger('maxBytes', maxBytes, 0, Number.MAX_SAFE_INTEGER), budget);
   }
 
   /** Changes the policy in constant time, and keeps all entries. */
   setEviction(policy: EvictionPolicy): void {
-    setEviction(this.engine, policy);
+    setEviction(this.keyspace, policy);
   }
 
   /** Switches the eviction algorithms in constant time. All replicas must call this at the same log position. */
   setEvictionVersion(version: EvictionVersion): void {
     checkInteger('evictionVersion', version, 1, latestEvictionVersion);
-    setEvictionVersion(this.engine, version);
+    setEvictionVersion(this.keyspace, version);
   }
 
   /** Returns the logical bytes that the policy never evicts, either in total or for one key. */
   keptBytes(key?: Uint8Array): number {
-    return key ? unevictableSizeOf(this.engine, this.engine.find(key)) : this.engine.unevictableBytes;
+    return key ? unevictableSizeOf(this.keyspace, this.keyspace.find(key)) : this.keyspace.unevictableBytes;
   }
 
   /** Changes the key hash's seed, and therefore the scan order. Copies all entries, so call it on a small store. */
@@ -481,7 +481,7 @@ export class Store extends CollectionStore {
   /** Identifies the order of `scanFrom`. Stores with the same number can continue each other's scans. */
   get scanOrder(): number {
     // The hash of the empty key depends only on the seed, which determines the order.
-    return this.engine.local.hash(noValue, 0, 0);
+    return this.keyspace.local.hash(noValue, 0, 0);
   }
 
   /**
@@ -490,7 +490,7 @@ export class Store extends CollectionStore {
    * the prefix, a page can be empty even though more follow.
    */
   scan(options: ScanOptions): ScanPage {
-    return scan(this.engine, options, this.#generation);
+    return scan(this.keyspace, options, this.#generation);
   }
 
   /**
@@ -507,7 +507,7 @@ export class Store extends CollectionStore {
     group?: number,
     prefix?: Uint8Array,
   ): { readonly entries: readonly ScanEntry[]; readonly next: number } {
-    return scanFrom(this.engine, cursor, limit, group, prefix);
+    return scanFrom(this.keyspace, cursor, limit, group, prefix);
   }
 
   /**
@@ -516,12 +516,12 @@ export class Store extends CollectionStore {
    * store's memory use in the worst case.
    */
   snapshot(): StoreSnapshot {
-    return new SnapshotWriter(openView(this.engine));
+    return new SnapshotWriter(openView(this.keyspace));
   }
 
   /** Like `snapshot`, but provides the entries themselves instead of encoded chunks. */
   freeze(): FrozenEntries {
-    return frozenEntries(openView(this.engine));
+    return frozenEntries(openView(this.keyspace));
   }
 
   /**
@@ -529,7 +529,7 @@ export class Store extends CollectionStore {
    * until `finish()`, so both are in memory. Writes made in the meantime are discarded with the old state.
    */
   restore(onDamage?: DamageListener): StoreRestorer {
-    return new SnapshotReader(this.#localSettings, (engine) => this.#replaceEngine(engine), onDamage);
+    return new SnapshotReader(this.#localSettings, (keyspace) => this.#replaceKeyspace(keyspace), onDamage);
   }
 
   /**
@@ -537,39 +537,39 @@ export class Store extends CollectionStore {
    * writes of large values.
    */
   stateHash(): string {
-    return stateHashOf(this.engine);
+    return stateHashOf(this.keyspace);
   }
 
   stats(): StoreStats {
-    const engine = this.engine;
+    const keyspace = this.keyspace;
     return {
-      entries: engine.entries.count,
-      expiringEntries: engine.expiry.size,
-      liveBytes: engine.liveBytes,
-      maxBytes: engine.maxBytes,
-      allocatedBytes: allocatedBytesOf(engine),
-      evictions: this.#pastEvictions + engine.evictions,
-      lostCollections: this.#pastLostCollections + engine.lostCollections,
-      evictedMisses: Math.round(engine.evictedMisses),
-      expirations: engine.expirations,
-      expiredFields: engine.expiredFields,
+      entries: keyspace.entries.count,
+      expiringEntries: keyspace.expiry.size,
+      liveBytes: keyspace.liveBytes,
+      maxBytes: keyspace.maxBytes,
+      allocatedBytes: allocatedBytesOf(keyspace),
+      evictions: this.#pastEvictions + keyspace.evictions,
+      lostCollections: this.#pastLostCollections + keyspace.lostCollections,
+      evictedMisses: Math.round(keyspace.evictedMisses),
+      expirations: keyspace.expirations,
+      expiredFields: keyspace.expiredFields,
     };
   }
 
   /** Equal to `stats().liveBytes`, but cheap enough to read on every write. */
   get liveBytes(): number {
-    return this.engine.liveBytes;
+    return this.keyspace.liveBytes;
   }
 
   /** Returns a key's entry ID, or 0 if it has none, and notes the read for `takeTouched`. */
   #findAndTrack(key: Uint8Array): number {
-    const engine = this.engine;
-    const id = engine.find(key);
-    if (id !== 0 && this.notesTouches && engine.eviction.needsTouch(id)) engine.touchSample.note(id);
+    const keyspace = this.keyspace;
+    const id = keyspace.find(key);
+    if (id !== 0 && this.notesTouches && keyspace.eviction.needsTouch(id)) keyspace.touchSample.note(id);
     return id;
   }
 
-  /** Copies the state into a new engine through a snapshot. */
+  /** Copies the state into a new keyspace through a snapshot. */
   #rebuild(): void {
     this.#tidiesSinceRebuild = 0;
     // Snapshots omit the small queue's size, so carry it over separately.
@@ -582,24 +582,24 @@ export class Store extends CollectionStore {
     this.resizeSmallQueue(extraSmallBytes);
   }
 
-  /** Switches to a new engine, carrying over the eviction version, the listener and the statistics. */
-  #replaceEngine(engine: Engine): void {
+  /** Switches to a new keyspace, carrying over the eviction version, the listener and the statistics. */
+  #replaceKeyspace(keyspace: Keyspace): void {
     this.#generation++;
-    setEvictionVersion(engine, this.engine.evictionVersion);
-    engine.onGone = this.#onGone;
-    engine.peakBytes = Math.max(engine.peakBytes, this.engine.peakBytes);
-    this.#pastEvictions += this.engine.evictions;
-    this.#pastLostCollections += this.engine.lostCollections;
-    engine.evictedMisses += this.engine.evictedMisses;
-    engine.expirations += this.engine.expirations;
-    engine.expiredFields += this.engine.expiredFields;
-    this.engine = engine;
+    setEvictionVersion(keyspace, this.keyspace.evictionVersion);
+    keyspace.onGone = this.#onGone;
+    keyspace.peakBytes = Math.max(keyspace.peakBytes, this.keyspace.peakBytes);
+    this.#pastEvictions += this.keyspace.evictions;
+    this.#pastLostCollections += this.keyspace.lostCollections;
+    keyspace.evictedMisses += this.keyspace.evictedMisses;
+    keyspace.expirations += this.keyspace.expirations;
+    keyspace.expiredFields += this.keyspace.expiredFields;
+    this.keyspace = keyspace;
     this.#publish();
   }
 
-  /** Makes readers in other threads use the current engine. */
+  /** Makes readers in other threads use the current keyspace. */
   #publish(): void {
-    const { index, nowMs, local, history } = this.engine;
+    const { index, nowMs, local, history } = this.keyspace;
     if (!index) return;
     this.#localSettings.sharing!.setClocks(history);
     this.#localSettings.sharing!.publish(index, nowMs, local.seed);

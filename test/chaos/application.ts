@@ -11,7 +11,7 @@ const built = (file: string) => import(`../../src/${file}`);
 if (isMainThread) {
   const { port1, port2 } = new MessageChannel();
   new Worker(new URL(import.meta.url), { workerData: port2, transferList: [port2], execArgv: [] }).unref();
-  const exitCode = await (await built('server/cli/main.ts')).main(process.argv.slice(2), { application: port1 });
+  const exitCode = await (await built('server/node/cli/main.ts')).main(process.argv.slice(2), { application: port1 });
   if (exitCode !== undefined) process.exit(exitCode);
 } else {
   const { CHAOS_NODE: address, CHAOS_APPLICATION_PORT: port } = process.env;

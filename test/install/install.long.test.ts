@@ -283,7 +283,7 @@ test('the package can be installed from git, without a build step for the user',
 test('a file that was deleted since the last packing is not packed again', { skip: onlyInFullRun }, async () => {
   const own = await mkdtemp(join(folder, 'workspace-'));
   copyWorkspace(root, own);
-  const page = join(own, 'src/server/page/public/old.txt');
+  const page = join(own, 'src/server/observe/page/public/old.txt');
   const bundled = async (): Promise<boolean> => {
     const { code, stderr } = await run(process.execPath, ['scripts/build/bundle.mjs'], { cwd: own });
     assert.equal(code, 0, stderr.slice(-2_000));

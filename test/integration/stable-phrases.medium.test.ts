@@ -24,7 +24,7 @@ const phrases: Record<string, Record<string, string[]>> = {
     'protocol/serving/request-wait': ['no leader', 'nothing was'],
     'redis/connection/admission': ['unknown command', ', with args', 'to run the'],
     'server/api/disabled-protocols': ['^this node '],
-    'server/health/assessment': ['^the disk of ', ' is full'],
+    'server/cluster/health/assessment': ['^the disk of ', ' is full'],
   },
   'the manual tells users to monitor': {
     'client/import/follow/follow': ['all keys are copied'],
@@ -34,7 +34,7 @@ const phrases: Record<string, Record<string, string[]>> = {
     'server/backup/start/restore': ['did not shut down cleanly', 'begins a new backup'],
     'server/backup/start/start-advice': ['cannot join cluster', 'requests a handover'],
     'server/backup/tasks': ['the backup fails'],
-    'server/capacity/fill-warning': ['writes will soon be refused'],
+    'server/config/capacity/fill-warning': ['writes will soon be refused'],
   },
 };
 

@@ -26,7 +26,7 @@ const tickMs = 200;
 /** How long `createCache` waits for its peers' data. */
 const initialSyncTimeoutMs = 1_000;
 /** The fraction of the `close` timeout allowed for handing over data. The rest is for leaving the cluster. */
-const handoverShare = 0.8;
+const finalSyncShare = 0.8;
 const maxHostNameLength = 64;
 
 /** Returns the host name with a random suffix. A peer ID must not contain a slash. */
@@ -234,8 +234,8 @@ export class Driver implements ReadySource, Host {
 
   async #releaseAndLeave(timeoutMs: number): Promise<void> {
     const endAtMs = this.#clock.monotonicMs() + timeoutMs;
-    // Start looking for nodes that need this node's data. Transports that cannot search skip the handover.
-    if (timeoutMs > 0 && this.network.search()) await this.#handOver(timeoutMs * handoverShare);
+    // Start looking for nodes that need this node's data. Transports that cannot search skip the final sync.
+    if (timeoutMs > 0 && this.network.search()) await this.#runFinalSync(timeoutMs * finalSyncShare);
     this.#isReleased = true;
     this.#stopTicks();
     this.replica.store.release(() => new CacheError('closed', 'the cache was closed'));
@@ -244,13 +244,13 @@ export class Driver implements ReadySource, Host {
   }
 
   /** Waits at most `limitMs` until the other nodes have the data that they need from this node. */
-  async #handOver(limitMs: number): Promise<void> {
+  async #runFinalSync(limitMs: number): Promise<void> {
     const { replicator } = this.replica;
-    this.run(() => replicator.beginHandover());
-    const waitForHandover = async (): Promise<void> => {
-      while (!replicator.isHandedOver) await this.changes.next();
+    this.run(() => replicator.beginFinalSync());
+    const waitForFinalSync = async (): Promise<void> => {
+      while (!replicator.isFinalSyncDone) await this.changes.next();
     };
-    await raceTimeout(this.#clock, limitMs, waitForHandover(), () => this.reporter.notHandedOver(limitMs));
+    await raceTimeout(this.#clock, limitMs, waitForFinalSync(), () => this.reporter.finalSyncIncomplete(limitMs));
   }
 
   /**

@@ -389,7 +389,7 @@ export class RawNode {
     const { messages, messagesAfterAppend } = this.#isAsync
       ? this.#outboxWithThreads(work)
       : this.#outboxForDriver(work);
-    this.#markHandedOver(work);
+    this.#markTransferred(work);
     // Use a single object literal, because this is a hot path and spreading optional fields is slow.
     return {
       softState,
@@ -405,7 +405,7 @@ export class RawNode {
   }
 
   /** Marks the output as handed to the driver, so that it is not returned again. */
-  #markHandedOver({ softState, hardState, committedEntries }: Work): void {
+  #markTransferred({ softState, hardState, committedEntries }: Work): void {
     const state = this.#state;
     state.messages = [];
     state.messagesAfterAppend = [];

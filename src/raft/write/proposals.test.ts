@@ -6,7 +6,7 @@ import { Proposals } from './proposals.ts';
 test('after a leadership transfer, pending writes wait longer than after a loss of leadership', async () => {
   const clock = new HandClock();
   const outcomes: string[] = [];
-  const ended = async (handedOverTerm: number): Promise<void> => {
+  const ended = async (transferredTerm: number): Promise<void> => {
     const proposals = new Proposals<string>({
       clock,
       maxPendingProposals: 10,
@@ -15,7 +15,7 @@ test('after a leadership transfer, pending writes wait longer than after a loss 
       outcomeTimeoutMs: 1_000,
     });
     const waiting = proposals.waitForResult(5, 2);
-    proposals.onLeadershipEnded(handedOverTerm);
+    proposals.onLeadershipEnded(transferredTerm);
     clock.pass(1_000);
     proposals.tick();
     proposals.onApplied(5, 2, 'applied');

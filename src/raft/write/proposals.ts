@@ -99,12 +99,12 @@ export class Proposals<Reply> {
 
   /**
    * Called when this node loses leadership. Pending proposals may still be applied, so they get a short grace period.
-   * Proposals from `handedOverTerm`, the term of the last leadership transfer, keep their original timeout, because the
+   * Proposals from `transferredTerm`, the term of the last leadership transfer, keep their original timeout, because the
    * new leader has all of their entries and only needs to commit them.
    */
-  onLeadershipEnded(handedOverTerm?: number): void {
+  onLeadershipEnded(transferredTerm?: number): void {
     const { clock, outcomeTimeoutMs } = this.#options;
-    const wasTransferred = handedOverTerm === this.#term;
+    const wasTransferred = transferredTerm === this.#term;
     // Infinity leaves the expiry times unchanged.
     this.#pending.onLeadershipEnded(wasTransferred ? Number.POSITIVE_INFINITY : clock.monotonicMs() + outcomeTimeoutMs);
   }

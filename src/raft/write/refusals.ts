@@ -11,7 +11,7 @@ export function notLeaderError({ leader, role }: RawNode): RaftError {
 }
 
 /** The error during a leadership transfer. The caller can soon try again, at this node or the new leader. */
-export function handingOverError(): RaftError {
+export function transferringError(): RaftError {
   return new RaftError('handing-over', 'leadership is being transferred to another node');
 }
 
@@ -64,7 +64,7 @@ export function validateConfChange(core: RawNode, change: ConfChange): RaftError
 export function requireAppended(core: RawNode, result: ProposeResult): Extract<ProposeResult, { status: 'appended' }> {
   if (result.status === 'appended') return result;
   const reason = result.status === 'dropped' ? result.reason : undefined;
-  if (reason === 'transferring') throw handingOverError();
+  if (reason === 'transferring') throw transferringError();
   if (reason === 'too-much-uncommitted') throw new RaftError('busy', 'there are too many uncommitted bytes');
   throw notLeaderError(core);
 }

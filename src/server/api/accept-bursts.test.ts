@@ -4,7 +4,7 @@ import { connect, type Socket } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { silentLogger, systemClock } from '#base';
 import { turn, until } from '#testing';
-import { InputGuard } from '../security/input-guard.ts';
+import { InputGuard } from '../config/security/input-guard.ts';
 import { AcceptBursts } from './accept-bursts.ts';
 import { makePort } from './port.ts';
 

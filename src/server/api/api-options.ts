@@ -1,7 +1,7 @@
 import type { Logger } from '#base';
 import type { Authorize, CommandHandler, HoldToken, Limits } from '#protocol/commands';
 import type { RequestMetrics } from '../observe/metrics-requests.ts';
-import type { WatchSource } from '../watch/watch-service.ts';
+import type { WatchSource } from '../replica/watch/watch-service.ts';
 import type { ClientResources } from './client-resources.ts';
 import type { KeyScan } from './key-pages.ts';
 

@@ -5,15 +5,16 @@ import { shareReadBuffer } from '#mux';
 import type { CommandHandler } from '#protocol';
 import type { ServingMonitor } from '#protocol/commands';
 import type { RespApi, RespBackup, RespCache, RespData, RespDisk, RespEngine, RespRelay, TaskLink } from '#redis';
-import type { NodeContext } from '../context/node-context.ts';
-import type { LogTime } from '../log/log-time.ts';
-import type { NearCaches } from '../near/near-caches.ts';
+import type { Peers } from '../cluster/peers/peers.ts';
+import { connectionLimit, openFileLimit, openFilesWarning } from '../config/settings/open-files.ts';
+import { type RedisPorts, type RedisRole, servesRedis } from '../config/settings/redis-ports.ts';
+import type { NodeContext } from '../node/context/node-context.ts';
 import { type PortStats, sumOfPorts } from '../observe/port-stats.ts';
 import { RequestHistory } from '../observe/request-history.ts';
-import type { Peers } from '../peers/peers.ts';
-import { connectionLimit, openFileLimit, openFilesWarning } from '../settings/open-files.ts';
-import { type RedisPorts, type RedisRole, servesRedis } from '../settings/redis-ports.ts';
-import type { WatchSource } from '../watch/watch-service.ts';
+import type { LogTime } from '../replica/log/log-time.ts';
+import type { NearCaches } from '../replica/near/near-caches.ts';
+import type { WatchSource } from '../replica/watch/watch-service.ts';
+import type { WaitingClients } from '../serving/waiting-clients.ts';
 import { bindAvoiding } from './bind-avoiding.ts';
 import { ClientApis, openResp, type ProtocolContext, type SharedContext } from './client-apis.ts';
 import { ClientResources, mainThreadBudgetBytes } from './client-resources.ts';
@@ -33,7 +34,6 @@ import {
   type PortOptions,
 } from './port.ts';
 import { RolePorts, secondaryPortsOf } from './role-ports.ts';
-import type { WaitingClients } from './waiting-clients.ts';
 
 export interface ApiServerOptions extends Omit<NodeContext, 'tracing'> {
   readonly handler: CommandHandler;

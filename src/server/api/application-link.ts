@@ -1,10 +1,15 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { RespApi } from '#redis';
 import type { StoreSharing } from '#store';
-import type { NodeContext } from '../context/node-context.ts';
-import type { Group } from '../group/group.ts';
-import { type ApplicationReport, SharedIndex, type ToApplication, type ToNode } from '../lease/application-messages.ts';
-import { SharedNumbers } from '../lease/shared-numbers.ts';
+import type { NodeContext } from '../node/context/node-context.ts';
+import {
+  type ApplicationReport,
+  SharedIndex,
+  type ToApplication,
+  type ToNode,
+} from '../replica/lease/application-messages.ts';
+import { SharedNumbers } from '../replica/lease/shared-numbers.ts';
+import type { Replica } from '../replica/replica.ts';
 
 /** Delay between an application's read and the node's request for its statistics, in milliseconds. */
 const reportDelayMs = 50;
@@ -17,7 +22,7 @@ const links = new WeakMap<MessagePort, ApplicationLink>();
 export interface ApplicationLinkContext extends Pick<NodeContext, 'metrics' | 'clock'> {
   readonly port: MessagePort;
   readonly sharing: StoreSharing;
-  readonly group: Pick<Group, 'leaseTable' | 'log' | 'time' | 'stateMachine'>;
+  readonly replica: Pick<Replica, 'leaseTable' | 'log' | 'time' | 'stateMachine'>;
   readonly resp: Pick<RespApi, 'addThreadCounts' | 'onMainThreadRequired'>;
 }
 
@@ -56,11 +61,11 @@ export class ApplicationLink {
   }
 
   #onMessage(message: ToNode): void {
-    const { clock, group } = this.#context;
+    const { clock, replica } = this.#context;
     this.#publishClockOffsets(message.atMs);
     if (message.kind === 'report') this.#recordReport(message.report);
     else if (message.kind === 'active') clock.after(reportDelayMs, () => this.#send({ kind: 'report' }));
-    else if (message.kind === 'renew') group.log.renewLease();
+    else if (message.kind === 'renew') replica.log.renewLease();
     else this.#shareStore();
   }
 
@@ -69,23 +74,23 @@ export class ApplicationLink {
    * `sentAtMs` is when the application sent the current message, by its own clock.
    */
   #publishClockOffsets(sentAtMs: number): void {
-    const { clock, group } = this.#context;
+    const { clock, replica } = this.#context;
     const numbers = this.#numbers;
     // Each sample includes the message's transit time, so it is an upper bound on the clock offset.
     numbers.store(
       SharedIndex.clockAhead,
       Math.min(numbers.load(SharedIndex.clockAhead), clock.monotonicMs() - sentAtMs),
     );
-    numbers.store(SharedIndex.logAhead, group.time.nowMs() - clock.monotonicMs());
-    numbers.store(SharedIndex.logAheadOfWall, group.time.nowMs() - clock.wallMs());
+    numbers.store(SharedIndex.logAhead, replica.time.nowMs() - clock.monotonicMs());
+    numbers.store(SharedIndex.logAheadOfWall, replica.time.nowMs() - clock.wallMs());
   }
 
   /** Sends the application the shared memory that it needs to read the store. */
   #shareStore(): void {
-    const { sharing, group, metrics } = this.#context;
+    const { sharing, replica, metrics } = this.#context;
     portsThatRequestedStore.add(this.#context.port);
     const { port1, port2: storePort } = new MessageChannel();
-    const memory = { lease: group.leaseTable.memory, numbers: this.#memory };
+    const memory = { lease: replica.leaseTable.memory, numbers: this.#memory };
     const store = sharing.open(port1);
     this.#send({ kind: 'start', store, storePort, ...memory, frequencies: metrics.frequencies.buffer }, [storePort]);
   }
@@ -96,7 +101,7 @@ export class ApplicationLink {
 
   /** Adds the application's reads to the node's metrics and the store's access statistics. */
   #recordReport({ calls, sent, hits, misses, reads, missedKeys }: ApplicationReport): void {
-    const { metrics, resp, group } = this.#context;
+    const { metrics, resp, replica } = this.#context;
     for (const [name, count] of calls) {
       // Record zero latency. These reads are far below the first bucket, and timing them would slow them noticeably.
       metrics.seriesFor('resp', name).observe(0, count);
@@ -107,7 +112,7 @@ export class ApplicationLink {
     metrics.accelerated.node += sent;
     metrics.hits += hits;
     metrics.misses += misses;
-    if (reads) group.stateMachine.store.noteReads(reads);
-    if (missedKeys) group.stateMachine.store.noteMisses(missedKeys);
+    if (reads) replica.stateMachine.store.noteReads(reads);
+    if (missedKeys) replica.stateMachine.store.noteMisses(missedKeys);
   }
 }

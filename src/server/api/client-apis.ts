@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net';
 import type { Caller, Clock } from '#base';
 import type { RespApi, RespApiOptions } from '#redis';
+import type { InputGuard } from '../config/security/input-guard.ts';
 import type { RequestMetrics } from '../observe/metrics-requests.ts';
-import type { InputGuard } from '../security/input-guard.ts';
 import { version } from '../version.ts';
 import type { ApiOptions } from './api-options.ts';
 import type { ClientResources } from './client-resources.ts';

@@ -1,9 +1,8 @@
 import type { Socket } from 'node:net';
 import { createServer, type Server, type TLSSocket } from 'node:tls';
-import { type Logger, settingName, systemClock } from '#base';
+import { type Logger, RepeatFilter, settingName, systemClock } from '#base';
 import { Mux, type Route, tls } from '#mux';
-import { deriveCertificate, loopbackNames } from '../security/derived-certificate.ts';
-import { RepeatFilter } from '../security/repeat-filter.ts';
+import { deriveCertificate, loopbackNames } from '../config/security/derived-certificate.ts';
 import { isFromThisMachine, refusePlain } from './plain-clients.ts';
 
 const handshakeTimeoutMs = 10_000;

@@ -4,8 +4,8 @@ import { connect, type Socket } from 'node:net';
 import { test } from 'node:test';
 import { silentLogger, systemClock } from '#base';
 import { until } from '#testing';
-import { peerPreface } from '../peers/handshake.ts';
-import { InputGuard } from '../security/input-guard.ts';
+import { peerPreface } from '../cluster/peers/handshake.ts';
+import { InputGuard } from '../config/security/input-guard.ts';
 import { clientLimit, LocalCount, makePort } from './port.ts';
 
 const guard = new InputGuard(silentLogger, systemClock);

@@ -1,10 +1,10 @@
 import type { Socket } from 'node:net';
 import type { Logger } from '#base';
 import { http1, http2, Mux, preface, type Route, resp, type SharedCount, shareReadBuffer, tls } from '#mux';
+import { peerPreface } from '../cluster/peers/handshake.ts';
+import type { InputGuard } from '../config/security/input-guard.ts';
+import type { Tls } from '../config/security/tls.ts';
 import type { PortStats } from '../observe/port-stats.ts';
-import { peerPreface } from '../peers/handshake.ts';
-import type { InputGuard } from '../security/input-guard.ts';
-import type { Tls } from '../security/tls.ts';
 import type { AcceptBursts } from './accept-bursts.ts';
 import { refuseGrpc, refuseHttp, refuseResp, respArray } from './disabled-protocols.ts';
 import { formatErrorResponse } from './http/responses.ts';

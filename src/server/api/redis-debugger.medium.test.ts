@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { Redis } from 'ioredis';
 import { eventually } from '#testing';
-import { startRedis } from '../solo/redis.ts';
+import { startRedis } from '../node/solo/redis.ts';
 
 /** A client that debugs a script, and another one. The reply of the script arrives as `result`. */
 async function debugging(

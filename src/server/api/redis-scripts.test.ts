@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { Redis } from 'ioredis';
 import { commands, isForScripts } from '#redis';
-import { startRedis } from '../solo/redis.ts';
+import { startRedis } from '../node/solo/redis.ts';
 
 async function connect(t: TestContext): Promise<() => Redis> {
   const server = await startRedis();

@@ -9,10 +9,10 @@ import { DcacheError, defaultLimits, type Reply, RespReplyWriter } from '#protoc
 import { encodeRespReply, noReply, RespError } from '#protocol/commands';
 import { commands, createRespServer, RespClient, RespConnection, runCommand, type Transact } from '#redis';
 import { HandClock, turn, until } from '#testing';
+import { InputGuard } from '../config/security/input-guard.ts';
+import { SoloCache } from '../node/solo/solo-cache.ts';
 import { RequestMetrics } from '../observe/metrics-requests.ts';
 import { SlowLog } from '../observe/slow-log.ts';
-import { InputGuard } from '../security/input-guard.ts';
-import { SoloCache } from '../solo/solo-cache.ts';
 import { ClientResources } from './client-resources.ts';
 
 class HeldCache extends SoloCache {

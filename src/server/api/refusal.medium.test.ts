@@ -3,7 +3,6 @@ import { connect } from 'node:net';
 import { afterEach, test } from 'node:test';
 import { parseAddress } from '#base';
 import { freePort, until } from '#testing';
-import { Server } from '../node/server.ts';
 import {
   decodeHelloResponse,
   encodeHello,
@@ -11,7 +10,8 @@ import {
   type GossipContact,
   HelloStatus,
   splitHandshake,
-} from '../peers/handshake.ts';
+} from '../cluster/peers/handshake.ts';
+import { Server } from '../node/server.ts';
 
 const servers: Server[] = [];
 

@@ -1,7 +1,7 @@
 import type { Mux } from '#mux';
 import type { RespApi } from '#redis';
-import type { ResolvedOptions } from '../settings/options.ts';
-import { type RedisRole, redisPorts } from '../settings/redis-ports.ts';
+import type { ResolvedOptions } from '../config/settings/options.ts';
+import { type RedisRole, redisPorts } from '../config/settings/redis-ports.ts';
 import { bindAvoiding } from './bind-avoiding.ts';
 import { listenOnAll, makePort, noClients, type PortOptions } from './port.ts';
 

@@ -11,8 +11,8 @@ function nodeIn(term: number | undefined) {
   const logger = { error: (_: unknown, message: string) => logged.push(message) };
   const tasks = new Tasks(new HandClock(), logger as never, () => {});
   const log = { status: () => ({}), settled: async () => {}, readBarrier: async () => {} };
-  const group = { log, requests: { admit: () => undefined } };
-  const context = { group, node: { leaderTerm: () => term }, uploader: { upload: async () => false }, tasks };
+  const replica = { log, requests: { admit: () => undefined } };
+  const context = { replica, node: { leaderTerm: () => term }, uploader: { upload: async () => false }, tasks };
   return { save: new BackgroundSave(context as never, {} as never, { isSealed: false } as never), tasks, logged };
 }
 

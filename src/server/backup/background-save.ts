@@ -4,7 +4,7 @@ import { catchUp } from './catch-up.ts';
 import type { Handover } from './failover/handover.ts';
 import type { UploadSchedule } from './upload-schedule.ts';
 
-type Context = Pick<BackupContext, 'group' | 'node' | 'uploader' | 'tasks'>;
+type Context = Pick<BackupContext, 'replica' | 'node' | 'uploader' | 'tasks'>;
 
 /**
  * Implements `BGSAVE`, which uploads all acknowledged writes and a snapshot. Its result is tracked separately from the
@@ -31,7 +31,7 @@ export class BackgroundSave {
 
   /** Starts a save, unless one is pending. Returns a promise only if it must wait for the node to admit requests. */
   start(): Promise<void> | undefined {
-    const admission = this.#context.group.requests.admit();
+    const admission = this.#context.replica.requests.admit();
     if (admission) return admission.then(() => this.start());
     if (this.#handover.isSealed)
       throw new DcacheError('not-ready', 'this cluster is handing over its data to a new cluster');

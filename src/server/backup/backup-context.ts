@@ -1,6 +1,6 @@
-import type { Group } from '../group/group.ts';
-import type { LocalNode } from '../members/local-node.ts';
-import type { BaseContext } from '../settings/base-context.ts';
+import type { LocalNode } from '../cluster/local-node.ts';
+import type { BaseContext } from '../config/settings/base-context.ts';
+import type { Replica } from '../replica/replica.ts';
 import type { BackupHooks } from './hooks.ts';
 import type { HostFacts } from './lease/writer-hosts.ts';
 import type { WriterLease } from './lease/writer-lease.ts';
@@ -16,7 +16,7 @@ import type { Uploader, UploadingNode } from './upload/uploader.ts';
 export interface BackupContext extends BaseContext {
   readonly timing: Timing;
   readonly hooks: BackupHooks;
-  readonly group: Group;
+  readonly replica: Replica;
   readonly localNode: LocalNode;
   readonly machine: BufferingMachine;
   /** The operations that the uploader needs from this node. */

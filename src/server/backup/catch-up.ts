@@ -4,7 +4,7 @@ import type { BackupContext } from './backup-context.ts';
  * Waits until all committed entries are applied. A sole voter that has applied its whole log skips the read barrier,
  * because the barrier fails once the node has left its cluster.
  */
-export async function catchUp({ group: { log } }: Pick<BackupContext, 'group'>): Promise<void> {
+export async function catchUp({ replica: { log } }: Pick<BackupContext, 'replica'>): Promise<void> {
   const { confState, appliedIndex, lastIndex } = log.status();
   if (log.isLeader && confState.voters.length === 1 && appliedIndex === lastIndex) return;
   await log.settled();
@@ -16,14 +16,14 @@ export async function catchUp({ group: { log } }: Pick<BackupContext, 'group'>):
  * waiting for it would block the final upload.
  */
 export async function catchUpIn(
-  context: Pick<BackupContext, 'group' | 'node'>,
+  context: Pick<BackupContext, 'replica' | 'node'>,
   term: number | undefined,
 ): Promise<void> {
-  const { group, node } = context;
+  const { replica, node } = context;
   if (node.leaderTerm() !== term) return;
   let stopWatching = (): void => {};
   const termEnded = new Promise<void>((resolve) => {
-    stopWatching = group.log.onLeaderChange(() => {
+    stopWatching = replica.log.onLeaderChange(() => {
       if (node.leaderTerm() !== term) resolve();
     });
   });

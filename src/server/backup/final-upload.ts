@@ -47,8 +47,8 @@ export async function runFinalUpload(context: BackupContext, components: Compone
  * immediately. A sealed cluster has already stopped accepting writes for a handover.
  */
 async function uploadRest(context: BackupContext, { handover, maintenance }: Components): Promise<void> {
-  const { group, uploader, clock, logger } = context;
-  const { log } = group;
+  const { replica, uploader, clock, logger } = context;
+  const { log } = replica;
   const { isSealed } = handover;
   // Do not release the backup if other voters may keep the cluster running.
   const shouldRelease = log.isLeader && (isSealed || log.status().confState.voters.length === 1);
@@ -58,7 +58,7 @@ async function uploadRest(context: BackupContext, { handover, maintenance }: Com
   if (isSealed || log.isLeader) await uploader.upload({ isReleased: shouldRelease });
   if (uploader.isComplete) logger.info({}, 'uploaded the remaining writes to the backup');
   // There is no leader to upload the rest, so this node does it as it would before a failover.
-  else if (!group.hasLeader) await uploader.upload({ isFailover: true });
+  else if (!replica.hasLeader) await uploader.upload({ isFailover: true });
   // Wait for the snapshot after a key change. Otherwise, restoring the backup would still require the old key.
   if (uploader.head?.keyChange) await bestEffort(clock, uploader.checkpoint);
 }

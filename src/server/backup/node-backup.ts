@@ -13,8 +13,8 @@ import {
 import { inTime, pause, settingName } from '#base';
 import type { Availability } from '#protocol/commands';
 import type { RespBackup } from '#redis';
-import type { BackupHealth } from '../health/health-report.ts';
-import type { IdFile } from '../log/id-file.ts';
+import type { BackupHealth } from '../cluster/health/health-report.ts';
+import type { IdFile } from '../cluster/id-file.ts';
 import { BackgroundSave } from './background-save.ts';
 import type { BackupContext } from './backup-context.ts';
 import { bestEffort } from './best-effort.ts';
@@ -64,7 +64,7 @@ export interface BackupStats extends Omit<BackupStatus, 'ageMs'> {
 
 export interface NodeBackupOptions
   extends FailoverOptions,
-    Pick<BackupContext, 'settings' | 'clock' | 'logger' | 'hooks' | 'group' | 'machine' | 'localNode'> {
+    Pick<BackupContext, 'settings' | 'clock' | 'logger' | 'hooks' | 'replica' | 'machine' | 'localNode'> {
   /** Whether the node has caught up with its cluster, regardless of its availability. */
   readonly isCaughtUp: () => boolean;
   /** Replaces the object store in simulations. */
@@ -110,7 +110,7 @@ export class NodeBackup implements RespBackup {
 
   /** Creates the components without any I/O. Throws a `TypeError` for an invalid URL. */
   constructor(options: NodeBackupOptions) {
-    const { settings, hooks, group, localNode } = options;
+    const { settings, hooks, replica, localNode } = options;
     const { credentials } = hooks;
     this.#keys = new BackupKeys(settings.backupKey, settingName('backup-key'));
     this.#openStorage = (signal) =>
@@ -130,7 +130,7 @@ export class NodeBackup implements RespBackup {
     this.#access = new StoreAccess(context, this.#silence, () => this.#handover.isSealed);
     const isMember = (): boolean => this.failover.state.name === 'member';
     this.location = new LocationCheck(context, isMember);
-    group.onBackupLookup = (from, payload) => this.location.lookup.receive(from, payload);
+    replica.onBackupLookup = (from, payload) => this.location.lookup.receive(from, payload);
     this.failover = new FailoverController(context, this.#handover, this.location, options);
     this.witness = new Witness(context, isMember, () => this.location.isShared);
     this.#monitor = this.#createMonitor(options);
@@ -196,19 +196,19 @@ export class NodeBackup implements RespBackup {
     controller.abort();
   }
 
-  /** Starts the group as `Group.start` does, and then the periodic tasks. */
-  async startGroup(shouldBootstrap: boolean, configure: () => Promise<void>): Promise<void> {
-    const { group, machine, lease, tasks, clock } = this.#context;
+  /** Starts the replica as `Replica.start` does, and then the periodic tasks. */
+  async startReplica(shouldBootstrap: boolean, configure: () => Promise<void>): Promise<void> {
+    const { replica, machine, lease, tasks, clock } = this.#context;
     // A seal is the log entry that stops writes for a handover. Listen only from now on, because any seals in a
     // restored backup belong to earlier clusters.
     machine.onSeal = (isSealed) => this.#handover.onSealApplied(isSealed);
     // Send heartbeats, because writing the restored state to disk can take a long time.
     if (shouldBootstrap)
-      return lease.withHeartbeats(group.start(shouldBootstrap, configure)).then(() => this.#startComponents());
-    await group.start(shouldBootstrap, /* configure */ undefined, async () => {
-      const { commitIndex, lastIndex } = group.log.status();
+      return lease.withHeartbeats(replica.start(shouldBootstrap, configure)).then(() => this.#startComponents());
+    await replica.start(shouldBootstrap, /* configure */ undefined, async () => {
+      const { commitIndex, lastIndex } = replica.log.status();
       // Apply the log first, because only the applied state can be compared with the backup.
-      while (group.log.status().appliedIndex < commitIndex && !this.#isStopping)
+      while (replica.log.status().appliedIndex < commitIndex && !this.#isStopping)
         await pause(clock, applyPollMs, tasks.signal);
       this.#startComponents();
       this.failover.enterStandbyIfReplaced();
@@ -247,9 +247,9 @@ export class NodeBackup implements RespBackup {
   }
 
   async #finishUploads(): Promise<void> {
-    const { group } = this.#context;
+    const { replica } = this.#context;
     const { isStandby, state } = this.failover;
-    if ((isStandby && !hasUnsavedTail(state)) || !group.isMember)
+    if ((isStandby && !hasUnsavedTail(state)) || !replica.isMember)
       return bestEffort(this.#context.clock, this.#failoverStopPromise);
     await runFinalUpload(this.#context, {
       failover: this.failover,
@@ -301,9 +301,9 @@ export class NodeBackup implements RespBackup {
    * that read fails, returns the last known time, or undefined if there is none.
    */
   async savedAtMs(): Promise<number | undefined> {
-    const { group, uploader } = this.#context;
+    const { replica, uploader } = this.#context;
     const cachedTimeMs = uploader.head?.timeMs;
-    if (group.log.isLeader && cachedTimeMs !== undefined) return cachedTimeMs;
+    if (replica.log.isLeader && cachedTimeMs !== undefined) return cachedTimeMs;
     const pendingTimeMs = this.#readHead().then((head) => head?.timeMs ?? 0);
     return (await bestEffort(this.#context.clock, pendingTimeMs)) ?? cachedTimeMs;
   }
@@ -321,7 +321,7 @@ export class NodeBackup implements RespBackup {
 
   /** Creates the state that all components share. Its callbacks must not run before the constructor has finished. */
   #createContext(options: NodeBackupOptions, objectStore: ObjectStorage): BackupContext {
-    const { settings, clock, logger, hooks, group, machine, localNode } = options;
+    const { settings, clock, logger, hooks, replica, machine, localNode } = options;
     const timing = timingOf(settings);
     const storage = withHedging(objectStore, {
       clock,
@@ -330,19 +330,19 @@ export class NodeBackup implements RespBackup {
         this.#schedule.isUrgent ||
         this.#handover.isSealed ||
         lease.checkNeedsStore() ||
-        (this.#isStarted && !group.hasLeader),
+        (this.#isStarted && !replica.hasLeader),
       isRestoring: () => this.failover.state.name === 'claiming',
     });
     const chain = new Chain(new Archive(storage, this.#keys));
     const changes = new ChangeSignal(clock);
     const tasks = new Tasks(clock, logger, () => changes.notify());
-    const hosts = new HostFacts(group, localNode, options.restart?.isNetworkProven ?? false);
-    const keyChange = new KeyChange({ archive: chain.archive, group, localNode, timing, clock, logger });
+    const hosts = new HostFacts(replica, localNode, options.restart?.isNetworkProven ?? false);
+    const keyChange = new KeyChange({ archive: chain.archive, replica, localNode, timing, clock, logger });
     const node: UploadingNode = {
       cluster: () => localNode.openLog.cluster,
-      leaderTerm: () => (group.log.isLeader && !this.failover.isStandby ? group.log.leaderTerm : undefined),
+      leaderTerm: () => (replica.log.isLeader && !this.failover.isStandby ? replica.log.leaderTerm : undefined),
       catchUp: (term) => catchUpIn(this.#context, term),
-      nowMs: () => group.time.nowMs(),
+      nowMs: () => replica.time.nowMs(),
       addresses: (cluster) => localNode.discovery?.addressesOf(cluster),
       hosts: () => hosts.describe(),
       changesKey: (head) => keyChange.checkDue(head),
@@ -357,7 +357,7 @@ export class NodeBackup implements RespBackup {
       clock,
       logger,
       hooks,
-      group,
+      replica,
       machine,
       timing,
       node,
@@ -443,8 +443,8 @@ export class NodeBackup implements RespBackup {
     this.#context.changes.listen(() => {
       if (this.canVote === couldVote) return;
       couldVote = !couldVote;
-      this.#context.group.health.update();
+      this.#context.replica.health.update();
     });
-    this.#context.group.requests.onRequest = () => this.#monitor.checkLease();
+    this.#context.replica.requests.onRequest = () => this.#monitor.checkLease();
   }
 }

@@ -1,4 +1,4 @@
-import type { ResolvedOptions } from '../settings/options.ts';
+import type { ResolvedOptions } from '../config/settings/options.ts';
 
 /** The backup's interdependent intervals and timeouts, in milliseconds. */
 export interface Timing {

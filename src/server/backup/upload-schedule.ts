@@ -7,7 +7,7 @@ import { ForeignBackupError } from './upload/uploader.ts';
 
 type Context = Pick<
   BackupContext,
-  'group' | 'machine' | 'node' | 'chain' | 'uploader' | 'tasks' | 'hooks' | 'timing' | 'clock'
+  'replica' | 'machine' | 'node' | 'chain' | 'uploader' | 'tasks' | 'hooks' | 'timing' | 'clock'
 >;
 
 /** Once this many bytes are buffered, the leader uploads without waiting for the interval to end. */
@@ -64,9 +64,9 @@ export class UploadSchedule {
   }
 
   start(): void {
-    const { group, machine, tasks, timing, clock } = this.#context;
+    const { replica, machine, tasks, timing, clock } = this.#context;
     this.#lastUploadRevision = machine.revision;
-    group.log.onLeaderChange(() => {
+    replica.log.onLeaderChange(() => {
       this.#waitingSinceMs = undefined;
       tasks.errors.clear();
       tasks.wake('upload');
@@ -78,7 +78,7 @@ export class UploadSchedule {
       const isFirstWriteAfterIdle = this.#isQuiet && machine.revision !== this.#lastUploadRevision;
       const shouldUploadEarly = isFirstWriteAfterIdle || machine.buffer.bytes >= earlyUploadBytes;
       // Do not send extra requests to a failing object store.
-      if (shouldUploadEarly && group.log.isLeader && !tasks.errors.has('upload')) tasks.wake('upload');
+      if (shouldUploadEarly && replica.log.isLeader && !tasks.errors.has('upload')) tasks.wake('upload');
     };
     const intervalMs = (): number => (this.isUrgent ? shutdownIntervalMs : timing.uploadMs);
     void tasks.repeat('upload', intervalMs, () => this.#uploadOrTrimBuffer());
@@ -106,10 +106,10 @@ export class UploadSchedule {
 
   /** One run of the upload task. The leader uploads, whereas a follower only trims its buffer. */
   async #uploadOrTrimBuffer(): Promise<void> {
-    const { group, machine, node, chain, uploader, tasks, timing, clock } = this.#context;
+    const { replica, machine, node, chain, uploader, tasks, timing, clock } = this.#context;
     if (node.leaderTerm() === undefined) {
       // Keep the entries while there is no leader to upload them, because a failover will need them.
-      if (group.hasLeader)
+      if (replica.hasLeader)
         machine.buffer.dropBefore(node.nowMs() - followerBufferIntervals * timing.uploadMs - followerBufferMarginMs);
       return;
     }

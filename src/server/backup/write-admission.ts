@@ -32,8 +32,8 @@ export class WriteAdmission {
    * are being accepted, or are merely waiting for the lease to be renewed.
    */
   checkRejection(): string | undefined {
-    const { group, lease } = this.#context;
-    return this.#parts.isStarted() && group.log.isLeader && lease.checkState() !== 'confirming'
+    const { replica, lease } = this.#context;
+    return this.#parts.isStarted() && replica.log.isLeader && lease.checkState() !== 'confirming'
       ? this.#rejectionReason()
       : undefined;
   }
@@ -54,16 +54,16 @@ export class WriteAdmission {
    * node loses leadership in the meantime.
    */
   confirmLease(): Promise<void> | undefined {
-    const { lease, group, changes, tasks, timing } = this.#context;
+    const { lease, replica, changes, tasks, timing } = this.#context;
     const mustWait = (): boolean =>
       lease.checkState() === 'confirming' && !this.#parts.handover.isSealed && !tasks.signal.aborted;
     if (!this.#parts.isStarted() || !mustWait()) return undefined;
-    const term = group.log.leaderTerm;
+    const term = replica.log.leaderTerm;
     this.#parts.monitor.checkLease();
     return changes
       .until(() => !mustWait(), timing.confirmMs + timing.leaseMs)
       .then(() => {
-        if (group.log.leaderTerm !== term) throw new NotAppendedError(`term ${term} has ended`);
+        if (replica.log.leaderTerm !== term) throw new NotAppendedError(`term ${term} has ended`);
       });
   }
 

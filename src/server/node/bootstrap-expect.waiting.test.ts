@@ -4,9 +4,9 @@ import { createServer, type Socket } from 'node:net';
 import { test } from 'node:test';
 import { silentLogger, systemClock } from '#base';
 import { eventually, freePort, temporaryDirectory } from '#testing';
-import { newClusterId } from '../log/cluster-id.ts';
-import { LocalLog } from '../log/local-log.ts';
-import { writeBootstrapMarker } from '../members/bootstrap-marker.ts';
+import { writeBootstrapMarker } from '../cluster/bootstrap/bootstrap-marker.ts';
+import { newClusterId } from '../replica/log/cluster-id.ts';
+import { LocalLog } from '../replica/log/local-log.ts';
 import { Server } from './server.ts';
 
 test('equal nodes wait for each other, and more than the expected ones found one cluster', async (t) => {

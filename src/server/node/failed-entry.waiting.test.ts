@@ -6,8 +6,8 @@ import { fromUtf8, silentLogger, utf8 } from '#base';
 import { CacheContent, type ContentCommand } from '#state';
 import { set } from '#state/testing';
 import { eventually, freePort, temporaryDirectory } from '#testing';
-import { SnapshotFileReader } from '../admin/snapshot-file.ts';
-import type { ServerOptions } from '../settings/options.ts';
+import type { ServerOptions } from '../config/settings/options.ts';
+import { SnapshotFileReader } from './admin/snapshot-file.ts';
 import { Server } from './server.ts';
 
 const folder = temporaryDirectory('dcache-failed-entry-');

@@ -1,21 +1,21 @@
 import type { ObjectStorage } from '#backup';
 import type { CacheStateMachine } from '#state';
-import { rescueAfterApplyError, rescueBeforeYielding } from '../admin/rescue.ts';
 import type { ApiServerOptions } from '../api/api-server.ts';
 import { setLogAside } from '../backup/start/replaced-log.ts';
-import type { NodeContext } from '../context/node-context.ts';
-import type { Group } from '../group/group.ts';
-import type { GroupOptions, Links } from '../group/group-options.ts';
-import { freeUnused } from '../group/memory-return.ts';
-import { createPeers } from '../group/peer-links.ts';
-import { newClusterId } from '../log/cluster-id.ts';
-import { LocalLog } from '../log/local-log.ts';
-import { makeGossip } from '../members/gossip.ts';
-import type { LocalNode, LocalPlatform } from '../members/local-node.ts';
+import { makeGossip } from '../cluster/gossip/gossip.ts';
+import type { LocalNode, LocalPlatform } from '../cluster/local-node.ts';
+import { newClusterId } from '../replica/log/cluster-id.ts';
+import { LocalLog } from '../replica/log/local-log.ts';
+import { freeUnused } from '../replica/memory-return.ts';
+import { createPeers } from '../replica/peer-links.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { Links, ReplicaOptions } from '../replica/replica-options.ts';
+import { rescueAfterApplyError, rescueBeforeYielding } from './admin/rescue.ts';
+import type { NodeContext } from './context/node-context.ts';
 
 /** A node's access to sockets, files and the process. The simulator replaces this and runs all other code unchanged. */
 export interface Platform extends LocalPlatform {
-  connect(group: Group, localNode: LocalNode, context: NodeContext): Links;
+  connect(replica: Replica, localNode: LocalNode, context: NodeContext): Links;
   /** Moves an obsolete log into a subdirectory of the data directory. */
   readonly setLogAside: typeof setLogAside;
   /** Saves an in-memory node's data to disk after a log entry has failed to apply. */
@@ -31,7 +31,7 @@ export interface Platform extends LocalPlatform {
   /** Where the backup is stored. Defaults to the object store at the backup URL. */
   readonly storage?: ObjectStorage | undefined;
   /** Overrides the replica's size limits and scheduling. */
-  readonly tuning?: Pick<GroupOptions<Group>, 'raft' | 'uptimeMs' | 'deferWork' | 'watchSegmentBytes'>;
+  readonly tuning?: Pick<ReplicaOptions<Replica>, 'raft' | 'uptimeMs' | 'deferWork' | 'watchSegmentBytes'>;
   /** Returns a subclass that observes the state machine. */
   readonly extendMachine?: ((Machine: typeof CacheStateMachine) => typeof CacheStateMachine) | undefined;
 }
@@ -40,7 +40,7 @@ export const systemPlatform: Platform = {
   makeGossip,
   openLog: (options) => LocalLog.open(options),
   newClusterId,
-  connect: (group, localNode, context) => createPeers(group, localNode, context.security, context),
+  connect: (replica, localNode, context) => createPeers(replica, localNode, context.security, context),
   setLogAside,
   rescueAfterApplyError,
   rescueBeforeYielding,

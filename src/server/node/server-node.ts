@@ -5,29 +5,29 @@ import type { RespApi } from '#redis';
 import { type AgentRpc, listenAddresses, Serf, startAgentRpc } from '#serf';
 import { renewalRevisionStep } from '#state';
 import { StoreSharing } from '#store';
-import { Admin } from '../admin/admin.ts';
 import { ApiServer } from '../api/api-server.ts';
 import { ApplicationLink } from '../api/application-link.ts';
 import { bindAvoiding } from '../api/bind-avoiding.ts';
-import type { WaitingClients } from '../api/waiting-clients.ts';
 import type { Restart } from '../backup/policy/failover-state.ts';
-import type { NodeContext } from '../context/node-context.ts';
-import { type ServerContext, throwFatal } from '../context/server-context.ts';
-import type { Group } from '../group/group.ts';
-import { processCpuMs } from '../health/process-cpu.ts';
-import { NodeDiagnostics } from '../lifecycle/diagnostics.ts';
-import { Lifecycle } from '../lifecycle/lifecycle.ts';
-import { SupersededError } from '../members/seniority.ts';
-import { waitUntilSafeToStop } from '../members/stop-wait.ts';
-import { AbandonedError } from '../members/takeover.ts';
-import { recoveryOf, reportOf } from '../observe/group-report.ts';
-import { createReadinessCheck } from '../observe/readiness.ts';
+import { SupersededError } from '../cluster/bootstrap/seniority.ts';
+import { AbandonedError } from '../cluster/recovery/takeover.ts';
+import { waitUntilSafeToStop } from '../cluster/stop-wait.ts';
+import type { ResolvedOptions } from '../config/settings/options.ts';
+import { redisPorts } from '../config/settings/redis-ports.ts';
 import { ReadinessReporter } from '../observe/readiness-reporter.ts';
+import { recoveryOf, reportOf } from '../observe/replica-report.ts';
 import { causeAmong } from '../observe/slow-cause.ts';
-import type { ResolvedOptions } from '../settings/options.ts';
-import { redisPorts } from '../settings/redis-ports.ts';
-import { WatchService } from '../watch/watch-service.ts';
+import type { Replica } from '../replica/replica.ts';
+import { WatchService } from '../replica/watch/watch-service.ts';
+import { processCpuMs } from '../serving/process-cpu.ts';
+import { createReadinessCheck } from '../serving/readiness.ts';
+import type { WaitingClients } from '../serving/waiting-clients.ts';
+import { Admin } from './admin/admin.ts';
 import { ClusterNode } from './cluster-node.ts';
+import type { NodeContext } from './context/node-context.ts';
+import { type ServerContext, throwFatal } from './context/server-context.ts';
+import { NodeDiagnostics } from './lifecycle/diagnostics.ts';
+import { Lifecycle } from './lifecycle/lifecycle.ts';
 import type { Platform } from './platform.ts';
 import { tearDown } from './shutdown.ts';
 
@@ -80,28 +80,28 @@ export class ServerNode {
     this.#onFatal = context.onFatal ?? throwFatal;
     const sharing = new StoreSharing();
     this.member = this.#createMember(context, sharing);
-    const { localNode, group, backup } = this.member;
-    if (context.onDataLost && !backup) onRenewal(group, context.onDataLost);
+    const { localNode, replica, backup } = this.member;
+    if (context.onDataLost && !backup) onRenewal(replica, context.onDataLost);
 
     // Expect slow requests after a gossip event. It signals a membership change or, on embedded nodes, a leader change.
     localNode.onGossip(() => {
       if (localNode.membersOf(localNode.log?.cluster).length > 0) metrics.slow.expectDelays();
     });
     metrics.slow.causeOf = (ms, agoMs) => {
-      const { log } = group;
+      const { log } = replica;
       const endMs = clock.monotonicMs() - agoMs;
       return causeAmong({ disk: log.appendWait, leader: log.barrierWait }, endMs - ms, endMs);
     };
     this.#isCaughtUp = createReadinessCheck(
-      group,
-      () => this.lifecycle.isStarted && !group.serving.isLeaving && !this.member.isStandby,
+      replica,
+      () => this.lifecycle.isStarted && !replica.serving.isLeaving && !this.member.isStandby,
       clock,
     );
     this.diagnostics = this.#createDiagnostics(context);
     this.#readiness = new ReadinessReporter({
       ...nodeContext,
       localNode,
-      group,
+      replica,
       isWaitingForBackup: () => (backup?.failover.view().state ?? 'active') !== 'active',
     });
     this.watches = this.#createWatches();
@@ -147,7 +147,7 @@ export class ServerNode {
       // The machine's uptime is unrelated to an injected clock.
       uptimeMs: context.clock ? undefined : () => 1_000 * uptime(),
       cpuMs: context.clock ? undefined : processCpuMs,
-      connect: (group, localNode) => platform.connect(group, localNode, nodeContext),
+      connect: (replica, localNode) => platform.connect(replica, localNode, nodeContext),
       platform,
       observeRead: (isHit) => metrics.observeRead(isHit),
       hooks: {
@@ -172,33 +172,33 @@ export class ServerNode {
   }
 
   #createDiagnostics(context: ServerContext): NodeDiagnostics {
-    const { localNode, group, backup } = this.member;
+    const { localNode, replica, backup } = this.member;
     const { settings, metrics } = this.#nodeContext;
     return new NodeDiagnostics(this.#nodeContext, context, {
-      serving: group.serving,
-      servers: () => group.requests.servers(),
+      serving: replica.serving,
+      servers: () => replica.requests.servers(),
       cluster: () => localNode.log?.cluster,
       report: () => ({
-        ...reportOf(group, localNode),
+        ...reportOf(replica, localNode),
         backup: backup?.stats(),
-        recovery: () => recoveryOf(group, settings, metrics),
+        recovery: () => recoveryOf(replica, settings, metrics),
       }),
       backupState: () => backup?.state(),
-      store: () => group.stateMachine.store,
+      store: () => replica.stateMachine.store,
       apiServer: () => this.apiServer,
     });
   }
 
   #createWatches(): WatchService {
-    const { localNode, group } = this.member;
+    const { localNode, replica } = this.member;
     return new WatchService({
-      watches: group.changes.watches,
+      watches: replica.changes.watches,
       clock: this.#nodeContext.clock,
       cluster: () => localNode.log?.cluster,
-      waitUntilCaughtUp: (level) => group.requests.readStore({ level }, () => {}),
-      appliedIndex: () => (group.status()?.appliedIndex ?? 0) + group.stateMachine.indexBase,
-      serving: group.serving,
-      onCutOff: group.changes.interrupt,
+      waitUntilCaughtUp: (level) => replica.requests.readStore({ level }, () => {}),
+      appliedIndex: () => (replica.status()?.appliedIndex ?? 0) + replica.stateMachine.indexBase,
+      serving: replica.serving,
+      onCutOff: replica.changes.interrupt,
     });
   }
 
@@ -209,10 +209,10 @@ export class ServerNode {
     const { platform } = owner;
     const { application, onLeft } = context;
     const { member, diagnostics, watches } = this;
-    const { localNode, group, backup } = member;
-    const { links, requests, relay, near, time } = group;
+    const { localNode, replica, backup } = member;
+    const { links, requests, relay, near, time } = replica;
     const leave = (): void => void owner.leave().then(onLeft, this.#onFatal);
-    const admin = new Admin(group, localNode.serf, diagnostics, nodeContext, leave);
+    const admin = new Admin(replica, localNode.serf, diagnostics, nodeContext, leave);
     return new ApiServer({
       ...nodeContext,
       handler: requests,
@@ -225,27 +225,28 @@ export class ServerNode {
       watches,
       near,
       time,
-      isAlive: (name) => group.membership.observeGossip().some((peer) => peer.name === name && peer.status === 'alive'),
+      isAlive: (name) =>
+        replica.membership.observeGossip().some((peer) => peer.name === name && peer.status === 'alive'),
       portOf: (name, role) => localNode.portOf(name, role),
       refusesPlainClients: context.refusesPlainClients,
       hidesAddresses: context.hidesAddresses,
       loadsOnDemand: context.loadsOnDemand,
-      serving: group.serving,
-      awaitsDisconnects: () => group.abandonedWrites.isHolding,
+      serving: replica.serving,
+      awaitsDisconnects: () => replica.abandonedWrites.isHolding,
       disk: () => (settings.inMemory ? undefined : localNode.log),
       backup,
       forceQuorum: () => member.forceQuorum(),
       waitingClients: owner.waitingClients,
       onResp: (resp) => {
         this.#respApi = resp;
-        if (application) new ApplicationLink({ ...nodeContext, port: application, sharing, group, resp });
-        if (backup) owner.waitingClients.follow(group.serving);
+        if (application) new ApplicationLink({ ...nodeContext, port: application, sharing, replica, resp });
+        if (backup) owner.waitingClients.follow(replica.serving);
       },
       ...(platform.makePort && { makePort: platform.makePort }),
       ...(settings.ioThreads > 0 && {
         makePort: async (port, apis) => {
-          const { IoThreads } = await import('../io/io-threads.ts');
-          const threads = new IoThreads({ ...nodeContext, ...apis, sharing, group, port });
+          const { IoThreads } = await import('../api/io/io-threads.ts');
+          const threads = new IoThreads({ ...nodeContext, ...apis, sharing, replica, port });
           security.onReload = () => threads.reload();
           return threads;
         },
@@ -257,10 +258,10 @@ export class ServerNode {
     const nodeContext = this.#nodeContext;
     const { security, logger } = nodeContext;
     const { member } = this;
-    const { localNode, group, backup } = member;
+    const { localNode, replica, backup } = member;
     return new Lifecycle(nodeContext, {
-      serving: group.serving,
-      requests: group.requests,
+      serving: replica.serving,
+      requests: replica.requests,
       apiServer: this.apiServer,
       startUp: () => this.#startUp(),
       resign: () => {
@@ -268,7 +269,7 @@ export class ServerNode {
         return member.resign();
       },
       linger: async (signal) =>
-        member.isStandby ? undefined : waitUntilSafeToStop(nodeContext, group, localNode, signal),
+        member.isStandby ? undefined : waitUntilSafeToStop(nodeContext, replica, localNode, signal),
       interrupt: () => {
         this.#readiness.stop();
         member.interrupt();
@@ -279,12 +280,12 @@ export class ServerNode {
       },
       tearDown: async () => {
         backup?.close();
-        group.serving.stop();
+        replica.serving.stop();
         this.#readiness.stop();
         if (this.#sharingMembers) await this.#sharingMembers;
-        await tearDown({ localNode, group, apiServer: this.apiServer, security, serfRpc: this.#serfRpc, logger });
+        await tearDown({ localNode, replica, apiServer: this.apiServer, security, serfRpc: this.#serfRpc, logger });
         // Free the data explicitly: connections handed to the replacement still reference this node through their port.
-        if (this.#isReplaced && this.#isEmbedded) group.stateMachine.store.clear();
+        if (this.#isReplaced && this.#isEmbedded) replica.stateMachine.store.clear();
       },
     });
   }
@@ -304,9 +305,9 @@ export class ServerNode {
     await member.open();
     lifecycle.checkStarting();
     const { settings } = this.#nodeContext;
-    member.group.serving.start();
-    member.group.abandonedWrites.onDown();
-    member.group.serving.expectToOpen(settings.requestTimeoutMs);
+    member.replica.serving.start();
+    member.replica.abandonedWrites.onDown();
+    member.replica.serving.expectToOpen(settings.requestTimeoutMs);
     await member.localNode.setAddress(await this.#startListening(), this.apiServer.redisPorts);
     lifecycle.checkStarting();
     this.#readiness.start();
@@ -314,13 +315,13 @@ export class ServerNode {
     // finish.
     if (!member.localNode.expectsOthers && !member.isStandby) return this.#enterCluster();
     this.#enteringCluster = this.#enterCluster().catch((error: Error) => {
-      if (!member.group.serving.isLeaving && !this.#isReplaced) this.#onFatal(error);
+      if (!member.replica.serving.isLeaving && !this.#isReplaced) this.#onFatal(error);
     });
   }
 
   async #enterCluster(): Promise<void> {
     const { member, lifecycle } = this;
-    const { localNode, group } = member;
+    const { localNode, replica } = member;
     const hasBootstrapped = await member.enterCluster(() => lifecycle.checkStarting());
     member.capacity.start(this.#isCaughtUp);
     const { id, serfAddress } = this.#nodeContext.settings;
@@ -329,7 +330,7 @@ export class ServerNode {
         id,
         rpc: localNode.rpcAddr,
         serf: formatAddress(serfAddress.host, serfAddress.port),
-        ...(hasBootstrapped && { maxBytes: group.stateMachine.store.stats().maxBytes }),
+        ...(hasBootstrapped && { maxBytes: replica.stateMachine.store.stats().maxBytes }),
       },
       hasBootstrapped ? `bootstrapped cluster ${localNode.openLog.cluster}` : 'started',
     );
@@ -340,7 +341,7 @@ export class ServerNode {
     const { inMemory, dataDir } = this.#nodeContext.settings;
     if (error instanceof SupersededError || error instanceof AbandonedError) void this.#yieldToOtherCluster(error);
     else if (inMemory) {
-      const { store } = this.member.group.stateMachine;
+      const { store } = this.member.replica.stateMachine;
       this.#onFatal(this.#owner.platform.rescueAfterApplyError(error, store, dataDir));
     } else this.#onFatal(error);
   }
@@ -350,7 +351,7 @@ export class ServerNode {
    */
   async #yieldToOtherCluster(error: SupersededError | AbandonedError): Promise<void> {
     const { settings, clock } = this.#nodeContext;
-    const { serving, requests, stateMachine } = this.member.group;
+    const { serving, requests, stateMachine } = this.member.replica;
     serving.close();
     // This may be the only node that knows both clusters. Unless it tells the others, both would keep serving.
     this.#sharingMembers = this.member.localNode.shareMembers();
@@ -387,7 +388,7 @@ export class ServerNode {
  * Calls `listener` when the cluster continues after losing its majority. Such a renewal raises the revision to the
  * next multiple of `renewalRevisionStep` (docs/design/membership.md#a-lost-majority).
  */
-function onRenewal({ changes }: Group, listener: () => void): void {
+function onRenewal({ changes }: Replica, listener: () => void): void {
   let lastRenewal = 0;
   changes.listen(({ kind, revision }) => {
     if (kind !== 'replaced') return;

@@ -2,18 +2,18 @@ import type { Logger } from '#base';
 import type { AgentRpc } from '#serf';
 import type { ApiServer } from '../api/api-server.ts';
 import type { NodeBackup } from '../backup/node-backup.ts';
-import type { Group } from '../group/group.ts';
-import type { LocalNode } from '../members/local-node.ts';
-import type { Security } from '../security/security.ts';
+import type { LocalNode } from '../cluster/local-node.ts';
+import type { Security } from '../config/security/security.ts';
+import type { Replica } from '../replica/replica.ts';
 
 /** The components that take part in leaving the cluster. */
 interface DepartingNode {
-  readonly group: Group;
+  readonly replica: Replica;
   readonly localNode: LocalNode;
   readonly backup: NodeBackup | undefined;
 }
 
-/** The log message for each result of `Group.leave`. */
+/** The log message for each result of `Replica.leave`. */
 const departureMessage = {
   left: 'left the cluster',
   last: 'stopping the last voter of the cluster',
@@ -30,25 +30,25 @@ const noClusterMessage = 'stopping; this node did not belong to a cluster';
  * Otherwise, it transfers leadership and remains a member. The last voter simply stops.
  */
 export async function depart(
-  { group, localNode, backup }: DepartingNode,
+  { replica, localNode, backup }: DepartingNode,
   logger: Logger,
   leavesPermanently: boolean,
 ): Promise<void> {
   const { name, log, serf } = localNode;
   const hasCluster = log?.cluster !== undefined;
-  if (group.status() === undefined || backup?.failover.isStandby) {
+  if (replica.status() === undefined || backup?.failover.isStandby) {
     // There is no cluster to leave: the node is a standby, or has not started Raft because it was still waiting for the
     // `--bootstrap-expect` nodes.
     logger.info({ id: name }, noClusterMessage);
     await Promise.all([runStep('leave', () => serf.leave(), logger), backup?.finish()]);
   } else if (log?.isDurable && !leavesPermanently) {
-    group.stopTasks();
-    await group.departure.transferLeadership();
-    await group.messages.waitForHandover();
+    replica.stopTasks();
+    await replica.departure.transferLeadership();
+    await replica.messages.waitForSuccessor();
     logger.info({ id: name }, hasCluster ? 'stopping but remaining a member' : noClusterMessage);
     await backup?.finish();
   } else {
-    const result = await group.leave();
+    const result = await replica.leave();
     if (hasCluster && result === 'unheard' && log.isDurable) logger.warn({ id: name }, stillNeededMessage);
     else logger.info({ id: name }, hasCluster ? departureMessage[result] : noClusterMessage);
     // Even the last voter sends a leave notice, because a member that was unresponsive needs it to continue.
@@ -57,7 +57,7 @@ export async function depart(
     await Promise.all([
       backup?.finish(),
       runStep('leave', () => serf.leave(), logger),
-      needsLeaveNotice ? group.leaveNotices.deliver() : undefined,
+      needsLeaveNotice ? replica.leaveNotices.deliver() : undefined,
     ]);
   }
 }
@@ -65,7 +65,7 @@ export async function depart(
 /** The components that are opened during startup. */
 export interface StartedComponents {
   readonly localNode: LocalNode;
-  readonly group: Group;
+  readonly replica: Replica;
   readonly apiServer: ApiServer;
   readonly security: Security;
   /** The Serf RPC endpoint. Undefined if it is disabled or has not started. */
@@ -76,21 +76,21 @@ export interface StartedComponents {
 /** Closes the components in reverse startup order. If one step fails, the others still run. */
 export async function tearDown({
   localNode,
-  group,
+  replica,
   apiServer,
   security,
   serfRpc,
   logger,
 }: StartedComponents): Promise<void> {
-  group.stopTasks();
+  replica.stopTasks();
   localNode.stop();
   apiServer.close();
   security.stop();
   await runStep('serf rpc', () => serfRpc?.stop(), logger);
   await runStep('gossip', () => localNode.serf.stop(), logger);
-  // `group.stop` returns undefined if Raft never started. The storage must then be closed here.
-  await runStep('log', () => group.stop() ?? localNode.log?.storage.close(), logger);
-  await runStep('peers', () => group.links.stop(), logger);
+  // `replica.stop` returns undefined if Raft never started. The storage must then be closed here.
+  await runStep('log', () => replica.stop() ?? localNode.log?.storage.close(), logger);
+  await runStep('peers', () => replica.links.stop(), logger);
   apiServer.end();
 }
 

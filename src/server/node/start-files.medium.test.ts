@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { unreadableFileError } from '#base/text-file';
 import { temporaryDirectory } from '#testing';
-import { readConfigFile } from '../settings/config-file.ts';
+import { readConfigFile } from '../config/settings/config-file.ts';
 import { Server } from './server.ts';
 
 const directory = temporaryDirectory('dcache-start-files-');

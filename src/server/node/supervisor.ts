@@ -1,10 +1,10 @@
 import type { Socket } from 'node:net';
 import { pause } from '#base';
-import { WaitingClients } from '../api/waiting-clients.ts';
 import type { Restart } from '../backup/policy/failover-state.ts';
-import type { NodeContext } from '../context/node-context.ts';
-import { type ServerContext, throwFatal } from '../context/server-context.ts';
-import { maxOutageMs } from '../group/outage.ts';
+import { maxOutageMs } from '../serving/outage.ts';
+import { WaitingClients } from '../serving/waiting-clients.ts';
+import type { NodeContext } from './context/node-context.ts';
+import { type ServerContext, throwFatal } from './context/server-context.ts';
 import type { Platform } from './platform.ts';
 import { ServerNode } from './server-node.ts';
 
@@ -158,7 +158,7 @@ export class Supervisor {
 
   /** Frees the old node's memory, and reports that service has resumed once the replacement is ready. */
   async #finishReplacement({ member }: ServerNode, restart: Restart): Promise<void> {
-    const { serving } = member.group;
+    const { serving } = member.replica;
     const { clock, logger } = this.#nodeContext;
     // The old store is off-heap, so V8 would not collect it before the new store grows.
     this.#platform.freeUnused();

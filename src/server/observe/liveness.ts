@@ -28,7 +28,7 @@ export async function isLive(args: readonly string[], environment: NodeJS.Proces
   const hosts = interfaces.flatMap((addresses = []) => addresses.map(({ address }) => address));
   if (await probeAny(hosts, likelyPort)) return true;
 
-  const { loadConfiguration } = await import('../settings/config.ts');
+  const { loadConfiguration } = await import('../config/settings/config.ts');
   const { parseAddress } = await import('#base');
   // Retry without the arguments, because the container's first process may be a script with its own arguments.
   const { effective } = await loadConfiguration(args, environment, '').catch(() =>

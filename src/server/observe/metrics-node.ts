@@ -4,8 +4,8 @@ import type { SerfStats } from '#serf';
 import { renewalRevisionStep } from '#state';
 import type { StoreStats } from '#store';
 import type { BackupStats } from '../backup/node-backup.ts';
-import type { Assessment } from '../health/health-report.ts';
-import type { Expiry } from '../security/expiry.ts';
+import type { Assessment } from '../cluster/health/health-report.ts';
+import type { Expiry } from '../config/security/expiry.ts';
 import {
   counter,
   type Family,

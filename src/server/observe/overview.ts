@@ -1,7 +1,7 @@
 import type { ServerInfo } from '#protocol';
 import type { CallerUsage, SlowRequest, TokenUsage } from '#protocol/commands';
 import { renewalRevisionStep } from '#state';
-import type { MemberProblem } from '../health/health-report.ts';
+import type { MemberProblem } from '../cluster/health/health-report.ts';
 import type { NodeStats } from './metrics-node.ts';
 import type { RequestMetrics } from './metrics-requests.ts';
 import { type RequestTotals, requestTotals } from './request-history.ts';

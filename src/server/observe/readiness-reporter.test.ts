@@ -39,7 +39,7 @@ function make(situation: Situation) {
       joiner: { addresses: situation.addresses ?? [], fault: situation.fault },
       log: { cluster: situation.cluster },
     },
-    group: {
+    replica: {
       isMember: situation.isMember ?? false,
       hasLeader: situation.hasLeader ?? false,
       quorum: { fault: situation.quorumFault },

@@ -1,12 +1,12 @@
 import { type Clock, type Logger, parseAddress, settingName } from '#base';
 import type { Member, Serf } from '#serf';
-import type { Group } from '../group/group.ts';
-import type { LocalLog } from '../log/local-log.ts';
-import { announcementOf } from '../members/announcement.ts';
-import type { Joiner } from '../members/joiner.ts';
-import { lostQuorumAdvice, type QuorumWatch } from '../members/quorum-watch.ts';
-import { bootstrapName } from '../settings/names.ts';
-import type { ResolvedOptions } from '../settings/options.ts';
+import { announcementOf } from '../cluster/gossip/announcement.ts';
+import type { Joiner } from '../cluster/gossip/joiner.ts';
+import { lostQuorumAdvice, type QuorumWatch } from '../cluster/recovery/quorum-watch.ts';
+import { bootstrapName } from '../config/settings/names.ts';
+import type { ResolvedOptions } from '../config/settings/options.ts';
+import type { LocalLog } from '../replica/log/local-log.ts';
+import type { Replica } from '../replica/replica.ts';
 
 export interface ReadinessReporterOptions {
   readonly settings: Pick<ResolvedOptions, 'id' | 'bootstrap' | 'inMemory' | 'dataDir'> &
@@ -17,8 +17,8 @@ export interface ReadinessReporterOptions {
     readonly log: (Pick<LocalLog, 'cluster'> & Partial<Pick<LocalLog, 'hasHistory'>>) | undefined;
     readonly rpcAddr?: string;
   };
-  readonly group: Pick<Group, 'isMember' | 'hasLeader' | 'serving'> &
-    Partial<Pick<Group, 'log' | 'health'>> & { readonly quorum: Pick<QuorumWatch, 'fault'> };
+  readonly replica: Pick<Replica, 'isMember' | 'hasLeader' | 'serving'> &
+    Partial<Pick<Replica, 'log' | 'health'>> & { readonly quorum: Pick<QuorumWatch, 'fault'> };
   /** Whether the node is restoring or on standby. The backup logs that, so nothing is reported meanwhile. */
   readonly isWaitingForBackup: () => boolean;
   readonly clock: Clock;
@@ -79,9 +79,9 @@ export class ReadinessReporter {
   }
 
   #poll(): void {
-    const { settings, clock, logger, isWaitingForBackup, group } = this.#options;
+    const { settings, clock, logger, isWaitingForBackup, replica } = this.#options;
     const nowMs = clock.monotonicMs();
-    const isReady = group.serving.checkReady();
+    const isReady = replica.serving.checkReady();
     if (isReady || isWaitingForBackup()) {
       if (this.#hasLoggedChange)
         logger.info({ id: settings.id }, `ready again after ${Math.round((nowMs - this.#lastReadyAtMs) / 1_000)} s`);
@@ -91,7 +91,7 @@ export class ReadinessReporter {
       this.#logAfterMs = firstWarningDelayMs;
       return;
     }
-    if (this.#unreadyPolls !== undefined && ++this.#unreadyPolls === minUnreadyPolls && !group.serving.isLeaving) {
+    if (this.#unreadyPolls !== undefined && ++this.#unreadyPolls === minUnreadyPolls && !replica.serving.isLeaving) {
       this.#hasLoggedChange = true;
       logger.warn({ id: settings.id }, `no longer ready: ${this.#whyNoLongerReady()}`);
     }
@@ -104,20 +104,20 @@ export class ReadinessReporter {
   }
 
   #whyNoLongerReady(): string {
-    const { group } = this.#options;
-    if (!group.isMember) return 'it was removed from the cluster, and is waiting to be added again';
-    if (!group.hasLeader) return `it has no leader; ${this.#describePool()}`;
-    return group.serving.whyFenced ?? group.health?.node.checkStuck() ?? 'it is loading a snapshot';
+    const { replica } = this.#options;
+    if (!replica.isMember) return 'it was removed from the cluster, and is waiting to be added again';
+    if (!replica.hasLeader) return `it has no leader; ${this.#describePool()}`;
+    return replica.serving.whyFenced ?? replica.health?.node.checkStuck() ?? 'it is loading a snapshot';
   }
 
   /** Describes what this node is waiting for. Returns undefined if it only has to catch up with a leader. */
   #whyNotReady(): string | undefined {
-    const { localNode, group } = this.#options;
+    const { localNode, replica } = this.#options;
     const cluster = localNode.log?.cluster;
     if (cluster === undefined)
       return `this node has not joined a cluster; ${this.#describePool()}${this.#bootstrapAdvice()}`;
-    if (group.hasLeader) return group.health?.node.checkStuck();
-    const { fault } = group.quorum;
+    if (replica.hasLeader) return replica.health?.node.checkStuck();
+    const { fault } = replica.quorum;
     if (fault !== undefined) return `${fault}${this.#takeoverAdvice()}`;
     const survivors = this.#survivorNames(cluster);
     if (survivors.length > 0)
@@ -125,9 +125,9 @@ export class ReadinessReporter {
         `cluster ${cluster} cannot elect a leader to add this node, because at least half of its members were ` +
         `restarted without their data, as reported by ${survivors.join(', ')}. ${lostQuorumAdvice(survivors.join(' or '))}`
       );
-    if (group.isMember && group.log?.otherMemberIds().length === 0)
+    if (replica.isMember && replica.log?.otherMemberIds().length === 0)
       return 'this node is the only member, and is still loading its data';
-    if (group.isMember)
+    if (replica.isMember)
       return `cluster ${cluster} has no leader: more than half of its members must be running and able to reach each other; ${this.#describePool()}${this.#takeoverAdvice()}`;
     if (localNode.log?.hasHistory)
       return (

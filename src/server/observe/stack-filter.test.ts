@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '#base';
-import { createNodeContext } from '../lifecycle/lifecycle.ts';
+import { createNodeContext } from '../node/lifecycle/lifecycle.ts';
 import { withoutRepeatedStacks } from './stack-filter.ts';
 
 test('a fault that repeats is logged with its error only the first time', () => {

@@ -2,17 +2,17 @@ import { utf8 } from '#base';
 import { CommandType, type NearCacheResponse } from '#protocol';
 import { Machine, set } from '#state/testing';
 import { HandClock, turn } from '#testing';
-import { GroupCommit } from '../log/group-commit.ts';
-import { LogTime } from '../log/log-time.ts';
-import type { NearCache } from '../near/near-cache.ts';
-import { NearCaches } from '../near/near-caches.ts';
+import { LogTime } from '../replica/log/log-time.ts';
+import { WriteBatcher } from '../replica/log/write-batcher.ts';
+import type { NearCache } from '../replica/near/near-cache.ts';
+import { NearCaches } from '../replica/near/near-caches.ts';
 
 /** A leader without followers. `apply` applies the appended entries. */
 export class Leader {
   readonly clock: HandClock = new HandClock();
   readonly machine: Machine = new Machine(1_048_576);
   readonly near: NearCaches;
-  readonly commit: GroupCommit;
+  readonly commit: WriteBatcher;
   leaseMs = 300;
   isLeader = true;
   /** If set, the next applied entries fail with this error. */
@@ -22,7 +22,7 @@ export class Leader {
 
   constructor() {
     const { inner } = this.machine;
-    this.commit = new GroupCommit(
+    this.commit = new WriteBatcher(
       (data) =>
         new Promise((resolve, reject) => {
           this.#appended.push(() => {

@@ -8,9 +8,9 @@ import { createRespServer, RespConnection } from '#redis';
 import type { Find } from '#state';
 import { turn } from '#testing';
 import { ClientResources } from '../api/client-resources.ts';
+import { InputGuard } from '../config/security/input-guard.ts';
 import { RequestMetrics } from '../observe/metrics-requests.ts';
 import { SlowLog } from '../observe/slow-log.ts';
-import { InputGuard } from '../security/input-guard.ts';
 
 export interface Visit extends Pick<ClientResources, 'requests' | 'responses'> {
   readonly connection: RespConnection;

@@ -5,15 +5,15 @@ import { ServingMonitor, type ServingSources } from '#protocol/commands';
 import type { ConfState, RaftStatus } from '#raft';
 import { CacheStateMachine } from '#state';
 import { HandClock, turn } from '#testing';
-import { Router, type RouterOptions } from '../group/router.ts';
-import { LeaseTable } from '../lease/lease-table.ts';
-import { LeaseView } from '../lease/lease-view.ts';
-import { GroupCommit } from '../log/group-commit.ts';
-import { LogTime } from '../log/log-time.ts';
-import type { ReplicatedLog } from '../log/replicated-log.ts';
-import type { WriteOutcome } from '../log/write-bundle.ts';
-import { decodeForwardRequest, encodeForwardResponse } from '../peers/forward-codec.ts';
-import { Forwarder, handleForwarded } from '../peers/forwarder.ts';
+import { decodeForwardRequest, encodeForwardResponse } from '../cluster/peers/forward-codec.ts';
+import { Forwarder, handleForwarded } from '../cluster/peers/forwarder.ts';
+import { LeaseTable } from '../replica/lease/lease-table.ts';
+import { LeaseView } from '../replica/lease/lease-view.ts';
+import { LogTime } from '../replica/log/log-time.ts';
+import type { ReplicatedLog } from '../replica/log/replicated-log.ts';
+import { WriteBatcher } from '../replica/log/write-batcher.ts';
+import type { WriteOutcome } from '../replica/log/write-bundle.ts';
+import { Router, type RouterOptions } from '../replica/router.ts';
 
 export const self = 1;
 
@@ -163,7 +163,7 @@ export function make(more: Partial<RouterOptions> = {}, sources: Partial<Serving
   const router = new Router({
     serving,
     log,
-    groupCommit: new GroupCommit((data) => log.append(data), time, 1_000_000),
+    writeBatcher: new WriteBatcher((data) => log.append(data), time, 1_000_000),
     forwarder,
     stateMachine: log.machine,
     time,

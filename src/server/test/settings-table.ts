@@ -1,6 +1,6 @@
-import { shownDefault } from '../settings/command-line.ts';
-import { settings } from '../settings/settings.ts';
-import { groups } from '../settings/table.ts';
+import { shownDefault } from '../config/settings/command-line.ts';
+import { settings } from '../config/settings/settings.ts';
+import { groups } from '../config/settings/table.ts';
 
 /** The table of settings in `docs/configuration.md`. */
 export function settingsTable(): string {

@@ -1,8 +1,8 @@
 import { connect, type Socket } from 'node:net';
 import type { Logger } from '#base';
 import { until } from '#testing';
+import type { ServerOptions } from '../config/settings/options.ts';
 import { Server } from '../node/server.ts';
-import type { ServerOptions } from '../settings/options.ts';
 
 export { noThreads } from '#testing';
 

@@ -1,8 +1,8 @@
 import { ServingMonitor } from '#protocol/commands';
 import { Machine } from '#state/testing';
 import { HandClock } from '#testing';
-import { ChangeFeed } from '../watch/change-feed.ts';
-import { WatchService } from '../watch/watch-service.ts';
+import { ChangeFeed } from '../replica/watch/change-feed.ts';
+import { WatchService } from '../replica/watch/watch-service.ts';
 
 export const cluster = '0123456789abcdef';
 

@@ -16,7 +16,7 @@ export function simulateFilledStore(options: SiteRunOptions): Promise<SiteResult
       await instance.stop();
       instance.settings = settings;
       instance.start();
-      const state = instance.node!.group.stateMachine;
+      const state = instance.node!.replica.stateMachine;
       const hasChanged = (): boolean =>
         state.store.stats().maxBytes === settings.maxBytes && state.eviction === settings.eviction;
       await site.until('both options apply', 30_000, () => instance.isReady && hasChanged());

@@ -67,7 +67,7 @@ class User {
     else await extra.stop();
     site.isIdle = true;
     await site.until('only the old instances are members', removalMs, () =>
-      old.every(({ isReady, node }) => isReady && node!.group.log.otherMemberIds().length === old.length - 1),
+      old.every(({ isReady, node }) => isReady && node!.replica.log.otherMemberIds().length === old.length - 1),
     );
     site.isIdle = false;
   }
@@ -90,7 +90,7 @@ class User {
     const maxBytes = 5 * mib + scheduler.below(mib);
     await scheduler
       .pick(running)
-      .node!.group.requests.write({ type: CommandType.configure, only: 'maxBytes', maxBytes, eviction: 'none' });
+      .node!.replica.requests.write({ type: CommandType.configure, only: 'maxBytes', maxBytes, eviction: 'none' });
     if (this.#setBytes === undefined) this.#overriddenBytes = this.#options.maxBytes;
     this.#setBytes = maxBytes;
   }
@@ -104,7 +104,7 @@ class User {
     const { maxBytes = hostLimits().defaultDataBytes, eviction = 'none' } = this.#options;
     const expected = `${this.#setBytes ?? maxBytes} bytes and ${eviction}`;
     for (const { id, node } of this.#site.running) {
-      const state = node?.group.stateMachine;
+      const state = node?.replica.stateMachine;
       const found = `${state?.store.stats().maxBytes} bytes and ${state?.eviction}`;
       if (found !== expected) return `${id} has ${found} instead of ${expected}`;
     }

@@ -25,8 +25,8 @@ export async function fillSmallVolume(site: Site): Promise<void> {
   const instance = site.start({ isAlone: true, folder, settings });
   site.isIdle = true;
   site.count(evicts ? 'cache on a small volume' : 'store on a small volume');
-  const stats = () => instance.node!.group.stateMachine.store.stats();
-  const write = (command: Command) => instance.node!.group.requests.write(command).then(checkReply);
+  const stats = () => instance.node!.replica.stateMachine.store.stats();
+  const write = (command: Command) => instance.node!.replica.requests.write(command).then(checkReply);
   const stored: Uint8Array[] = [];
 
   for (const share of [1, evicts ? scheduler.between(0.7, 0.9) : 0.97]) {

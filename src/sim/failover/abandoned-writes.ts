@@ -35,7 +35,7 @@ export async function abandonedWrites(site: Site): Promise<void> {
     await site.until('the new instance is ready', 30_000, () => instance.isReady);
   }
   const role = site.choose('role', place === 'forwarded' ? ['follower'] : ['leader', 'follower']);
-  const victim = site.running.find(({ node }) => node!.group.log.isLeader === (role === 'leader'))!;
+  const victim = site.running.find(({ node }) => node!.replica.log.isLeader === (role === 'leader'))!;
   const other = site.running.find((one) => one !== victim)!;
   const target = { process: victim.process!, node: victim.server! };
   const ignore = (): void => {};

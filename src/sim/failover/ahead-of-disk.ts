@@ -17,7 +17,7 @@ export const backupAheadOfDisk: Episode = async (site) => {
   // Slow syncs, unlike hung ones, cause no handover.
   folder.minSyncMs = 900;
   await site.sleep(scheduler.between(1_000, 4_000));
-  const { id, appliedIndex, progress } = leader.node!.group.log.status();
+  const { id, appliedIndex, progress } = leader.node!.replica.log.status();
   if (progress.some((member) => member.id === id && member.matchIndex < appliedIndex)) site.count('ahead of its disk');
   const victims = extent === 'all' ? all : [leader];
   for (const victim of victims) victim.cutPower();

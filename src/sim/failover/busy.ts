@@ -15,7 +15,7 @@ const scriptMs = 300;
 
 /** Blocks the event loop of an instance, as a script does that announces itself. */
 export function runSlowScript({ node, process }: Instance, durationMs: number): void {
-  node!.group.log.announceBusy();
+  node!.replica.log.announceBusy();
   process!.spend(durationMs);
 }
 
@@ -69,7 +69,7 @@ export const busyEpisodes: Readonly<Record<string, Episode>> = {
     for (const voters of [1, 2, 1, 2, 1, 2]) {
       second.node!.localNode.announce({ declinesVote: voters === 1 });
       const hasChanged = (): boolean => {
-        const { confState } = leader.node!.group.log.status();
+        const { confState } = leader.node!.replica.log.status();
         return confState.voters.length === voters && confState.votersOutgoing.length === 0;
       };
       for (let left = 100; left > 0 && !hasChanged(); left--) await writeSteadily(site, leader, 5, 25);

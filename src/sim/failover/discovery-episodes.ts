@@ -45,7 +45,7 @@ export const withDiscovery: Readonly<Record<string, Episode>> = {
     await scaleTo(site, site.choose('size', [2, 3]));
     const leader = leaderOf(site);
     leader.reach = 'down';
-    await site.until('another instance leads', 3 * takeoverMs, () => !leader.node!.group.log.isLeader);
+    await site.until('another instance leads', 3 * takeoverMs, () => !leader.node!.replica.log.isLeader);
   }),
   'newcomer outside the network': seamless(async (site) => {
     await scaleTo(site, 2);

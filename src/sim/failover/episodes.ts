@@ -15,7 +15,9 @@ const startMs = 10 * takeoverMs;
 
 /** Whether the backup protects this instance from a newcomer that cannot join it. */
 export function isProtected({ node }: Instance): boolean {
-  return node!.backup!.failover.facts().last?.hosts?.hasNetwork === true || node!.group.log.otherMemberIds().length > 0;
+  return (
+    node!.backup!.failover.facts().last?.hosts?.hasNetwork === true || node!.replica.log.otherMemberIds().length > 0
+  );
 }
 
 /** Starts an instance that does not find the others, as with a late DNS. */
@@ -48,7 +50,7 @@ export const ordinary: Readonly<Record<string, Episode>> = {
     const next = await deploy(site);
     for (const { id, node, history } of old) {
       if (history === next.history) continue;
-      const read = await node!.group.requests.readMany([utf8('any')]).catch(() => undefined);
+      const read = await node!.replica.requests.readMany([utf8('any')]).catch(() => undefined);
       if (read) throw new Violation('two-clusters', `${id} serves reads after it has handed over the backup`);
     }
     await linger(site);
@@ -133,7 +135,7 @@ export const special: Readonly<Record<string, Episode>> = {
     if (!only) return undefined;
     const { ledger } = site;
     const process = only.process!;
-    const { leaseTable, log } = only.node!.group;
+    const { leaseTable, log } = only.node!.replica;
     log.renewLease();
     await site.sleep(2 * takeoverMs);
     ledger.leased = ledger.writer;
@@ -203,7 +205,7 @@ export const special: Readonly<Record<string, Episode>> = {
       site.usesDiscovery ||
       pair.length !== 2 ||
       site.running.length !== 2 ||
-      pair[0]!.node!.group.log.otherMemberIds().length !== 1
+      pair[0]!.node!.replica.log.otherMemberIds().length !== 1
     )
       return undefined;
     const [killed, { writer }] = [site.scheduler.pick(pair), site.ledger];
@@ -217,7 +219,7 @@ export const special: Readonly<Record<string, Episode>> = {
     return 'nothing';
   },
   async 'takeover at a minority'(site) {
-    if (site.serving.length < 3 || site.serving[0]!.node!.group.log.otherMemberIds().length >= site.serving.length)
+    if (site.serving.length < 3 || site.serving[0]!.node!.replica.log.otherMemberIds().length >= site.serving.length)
       return undefined;
     const apart = site.scheduler.pick(site.serving);
     site.move([apart], site.newId());

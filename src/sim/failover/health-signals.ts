@@ -70,7 +70,7 @@ function samplerOf({ scheduler }: Site, instance: Instance): () => Sample {
       sample.hasPong = String(reply) === 'pong' && scheduler.nowMs - sentMs < promptMs;
     };
     const read = async (): Promise<void> => {
-      await server.group.requests.read(utf8('probe'), { level: ReadLevel.linearizable });
+      await server.replica.requests.read(utf8('probe'), { level: ReadLevel.linearizable });
       sample.readMs = scheduler.nowMs - sentMs;
     };
     void Promise.allSettled([ping(), read()]);

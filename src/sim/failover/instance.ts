@@ -180,7 +180,7 @@ export class Instance implements BucketUser {
 
   /** Causes an election, unless no other member is left. */
   hearOfLaterTerm(): void {
-    const other = this.node?.group.status() && this.node.group.log.otherMemberIds()[0];
+    const other = this.node?.replica.status() && this.node.replica.log.otherMemberIds()[0];
     if (other) this.server!.hearOfLaterTerm(other);
   }
 

@@ -15,9 +15,9 @@ export class Leaders {
   /** Call it periodically, and after each acknowledged write. */
   observe({ id, node, history, isAlone }: Instance): void {
     // The disk of a single instance may be replaced by an older copy.
-    if (isAlone || !history || !node?.group.log.isLeader || node.isStandby || node.group.serving.phase !== 'open')
+    if (isAlone || !history || !node?.replica.log.isLeader || node.isStandby || node.replica.serving.phase !== 'open')
       return;
-    const { term, commitIndex, firstIndex } = node.group.log.status();
+    const { term, commitIndex, firstIndex } = node.replica.log.status();
     const { storage } = node.localNode.openLog;
     const terms = this.#terms.get(history) ?? new Map();
     const other = terms.get(term)?.id ?? id;

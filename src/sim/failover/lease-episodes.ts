@@ -49,7 +49,7 @@ export const leaseEpisodes: Readonly<Record<string, Episode>> = {
   'lease that is confirmed': seamless(async (site) => {
     const all = await scaleTo(site, site.choose('size', [2, 3]));
     const leader = leaderOf(site);
-    const { log } = leader.node!.group;
+    const { log } = leader.node!.replica;
     const { leaderTerm } = log;
     // As in a script that outlasts the lease. The followers expect the pause, and the object store is slow after it.
     site.bucket.latencyMs = 100;

@@ -68,7 +68,7 @@ export class Ledger {
   async checkData({ id, node }: Instance, mayLose: boolean): Promise<void> {
     const site = this.#site;
     const keys = [...this.#acknowledged];
-    const found = await node!.group.requests.readMany(keys.map(utf8));
+    const found = await node!.replica.requests.readMany(keys.map(utf8));
     const lost = keys.filter((_, at) => !found[at]);
     if (lost.length > 0) site.count('lost writes');
     if (lost.length > 0 && !(mayLose && this.isLossTold))

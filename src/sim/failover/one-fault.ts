@@ -91,7 +91,7 @@ export async function follow(
   sequel: 'restart' | 'election',
   instances: readonly Instance[],
 ): Promise<void> {
-  const leader = instances.find(({ node }) => node?.group.log.isLeader) ?? instances[0]!;
+  const leader = instances.find(({ node }) => node?.replica.log.isLeader) ?? instances[0]!;
   await site.rush();
   site.note(`sequel: ${sequel} at ${leader.id}`);
   if (sequel === 'election') return leader.hearOfLaterTerm();

@@ -14,13 +14,13 @@ test('a read barrier of a lost leadership does not block the last upload', async
         const instance = site.start();
         await site.until('it is ready', 60_000, () => instance.isReady);
       }
-      const leader = site.running.find(({ node }) => node!.group.log.isLeader)!;
+      const leader = site.running.find(({ node }) => node!.replica.log.isLeader)!;
       const successor = site.running.findLast((instance) => instance !== leader)!;
-      const { log } = successor.node!.group;
+      const { log } = successor.node!.replica;
       let isWaiting = false;
       // As in a log that is retired before the barrier ends.
       log.readBarrier = () => new Promise(() => (isWaiting = true));
-      await leader.node!.group.departure.transferTo(log.id);
+      await leader.node!.replica.departure.transferTo(log.id);
       await site.until('its first upload waits', 10_000, () => isWaiting);
       await site.write(successor);
       await successor.stop();

@@ -153,7 +153,7 @@ export class Site implements World {
   }
 
   founded({ id, node, process }: Instance): void {
-    const aheadMs = node!.group.time.nowMs() - process!.clock.wallMs();
+    const aheadMs = node!.replica.time.nowMs() - process!.clock.wallMs();
     if (aheadMs > 61_000) this.fail('log-time', `${id} has inherited a time that is ${aheadMs} ms ahead of its clock`);
   }
 
@@ -224,9 +224,9 @@ export class Site implements World {
   /** Writes a new key. Never rejects. */
   async write(instance: Instance, bytes = 1): Promise<void> {
     const { node, process, history } = instance;
-    if (node?.group.serving.phase !== 'open' || !history || process!.isPaused) return;
+    if (node?.replica.serving.phase !== 'open' || !history || process!.isPaused) return;
     const write = { key: `key ${++this.#writes}`, history, sentMs: this.scheduler.nowMs };
-    await node.group.requests
+    await node.replica.requests
       .write({ type: CommandType.set, key: utf8(write.key), value: new Uint8Array(bytes), ttlMs: 0, flags: 0 })
       .then(
         () => {

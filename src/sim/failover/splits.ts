@@ -11,7 +11,7 @@ import type { Site } from './site.ts';
 export async function separateBackups(site: Site): Promise<void> {
   const all = await startCluster(site, Array(site.choose('size', [2, 3])).fill('separate'));
   for (const [at, next] of all.slice(1).entries()) {
-    await all[at]!.node!.group.log.transferLeadership(next.folder.raftId);
+    await all[at]!.node!.replica.log.transferLeadership(next.folder.raftId);
     await site.sleep(4_000);
   }
   const isWarned = ({ status }: Instance): boolean => /is not shared/.test(String(status.faultTolerance?.warnings));
@@ -44,7 +44,7 @@ export async function returnAfterTakeover(site: Site): Promise<void> {
   await site.sleep(5_000);
   await site.scheduler.pick(survivors).node!.forceQuorum();
   const key = utf8('written after the takeover');
-  await survivors[0]!.node!.group.requests.write({ type: CommandType.set, key, value: key, ttlMs: 0, flags: 0 });
+  await survivors[0]!.node!.replica.requests.write({ type: CommandType.set, key, value: key, ttlMs: 0, flags: 0 });
   const meanwhile = site.choose('meanwhile', ['elections', 'new members', ...(site.isDurable ? ['restart'] : [])]);
   if (meanwhile === 'new members') {
     survivors.push(site.start({ settings: {}, backup: 'none' }));
@@ -69,7 +69,7 @@ export async function returnAfterTakeover(site: Site): Promise<void> {
   }
   await expectWrites(site, survivors);
   for (const { id, node, status } of survivors) {
-    const [found] = await node!.group.requests.readMany([key]);
+    const [found] = await node!.replica.requests.readMany([key]);
     if (!found) throw new Violation('lost-writes', `${id} has lost a write that followed the takeover`);
     if (status.servers.length !== survivors.length) throw new Violation('members', 'an abandoned node is a member');
   }

@@ -17,14 +17,14 @@ export async function scaleTo(site: Site, count: 1 | 2 | 3 | 4): Promise<Instanc
   while (site.running.length > count) await site.scheduler.pick(site.running).stop();
   await startReady(site, count - site.running.length);
   const voters = count;
-  const agrees = ({ node }: Instance): boolean => node?.group.status()?.confState.voters.length === voters;
+  const agrees = ({ node }: Instance): boolean => node?.replica.status()?.confState.voters.length === voters;
   await site.until(`${count} instances have ${voters} voters`, 20_000, () => site.running.every(agrees));
   // The joint configuration ends.
   await site.sleep(500);
   return site.running;
 }
 
-export const leaderOf = (site: Site): Instance => site.running.find(({ node }) => node!.group.log.isLeader)!;
+export const leaderOf = (site: Site): Instance => site.running.find(({ node }) => node!.replica.log.isLeader)!;
 
 /** For an episode in which the same cluster must keep serving, without a handover or a failover. */
 export const seamless =
@@ -47,7 +47,7 @@ export function isolate(site: Site, instances: readonly Instance[]): void {
 /** Makes one of two instances a learner, as SIGTERM does. */
 export async function withoutVote(site: Site, { node }: Instance): Promise<void> {
   node!.localNode.announce({ declinesVote: true });
-  await site.until('it is a learner', 10_000, () => node!.group.log.status().confState.voters.length === 1);
+  await site.until('it is a learner', 10_000, () => node!.replica.log.status().confState.voters.length === 1);
 }
 
 /** Returns those that serve, as soon as there are `count`. Throws a `Violation` after `withinMs`. */

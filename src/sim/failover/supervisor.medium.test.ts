@@ -27,7 +27,7 @@ test('a node that expects a kill still declines its vote after it was replaced',
     await runOneOffCommand(site, first);
     await site.until('it resumes', 10_000, () => site.counts.has('resumed') && first.isReady);
     await startReady(site, 1);
-    const votes = (): boolean => first.node!.group.log.status().confState.voters.includes(first.server!.id);
+    const votes = (): boolean => first.node!.replica.log.status().confState.voters.includes(first.server!.id);
     await site.until('it is a learner', 20_000, () => !votes());
   }));
 
@@ -37,7 +37,7 @@ test('a node votes again if the expected kill does not come', () =>
     await site.sleep(610_000);
     await scaleTo(site, 2);
     await site.sleep(5_000);
-    assert.equal(first.node!.group.log.status().confState.voters.length, 2);
+    assert.equal(first.node!.replica.log.status().confState.voters.length, 2);
   }));
 
 test('a stop during a replacement starts no new node', () =>

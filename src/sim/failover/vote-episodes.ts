@@ -51,7 +51,11 @@ export const voteEpisodes: Readonly<Record<string, Episode>> = {
     // Only the record of the vote exists, or later records too.
     const isVoteLast = site.choose('isVoteLast', [true, false]);
     outdated.reach = 'down';
-    await site.until('it continues alone', apartMs, () => newer.node!.group.log.status().confState.voters.length === 1);
+    await site.until(
+      'it continues alone',
+      apartMs,
+      () => newer.node!.replica.log.status().confState.voters.length === 1,
+    );
     if (!isVoteLast) await site.sleep(apartMs);
     newer.reach = 'down';
     await site.write(newer);
@@ -70,7 +74,7 @@ export const voteEpisodes: Readonly<Record<string, Episode>> = {
   /** Both ask at about the same time. The winner loses the object store, so its vote stays the last record. */
   async 'race for the vote'(site) {
     const all = await scaleTo(site, 2);
-    const { leaderTerm } = leaderOf(site).node!.group.log;
+    const { leaderTerm } = leaderOf(site).node!.replica.log;
     site.bucket.latencyMs = site.choose('storeMs', [0, 100, 300]);
     site.move([all[0]!], site.newId());
     site.rewrite = (message, sender) => {
@@ -94,7 +98,7 @@ export const voteEpisodes: Readonly<Record<string, Episode>> = {
     await site.until('it asks the backup', apartMs, () => late.answersHeldUntilMs > 0);
     late.reach = 'down';
     site.move(all, 0);
-    await site.waitFor(1_500, () => all.every(({ node }) => node!.group.hasLeader));
+    await site.waitFor(1_500, () => all.every(({ node }) => node!.replica.hasLeader));
     site.rewrite = (message) =>
       message.type === MessageType.preVote || message.type === MessageType.preVoteResponse ? message : undefined;
     await site.sleep(late.answersHeldUntilMs - site.scheduler.nowMs);

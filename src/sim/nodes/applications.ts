@@ -88,9 +88,9 @@ export class Applications {
   /** Whether all copies were compared with a node at the same position. Throws a `Violation` if one differs. */
   isLevel(nodes: readonly SimulatedNode[]): boolean {
     for (const watcher of this.#watchers) {
-      const node = nodes.find(({ group }) => group.stateMachine.appliedIndex === watcher.position?.index);
+      const node = nodes.find(({ replica }) => replica.stateMachine.appliedIndex === watcher.position?.index);
       if (node === undefined) continue;
-      watcher.compare((key) => node.group.stateMachine.read(Buffer.from(key))?.revision);
+      watcher.compare((key) => node.replica.stateMachine.read(Buffer.from(key))?.revision);
       this.#watchers.delete(watcher);
     }
     return this.#watchers.size === 0;
@@ -218,7 +218,7 @@ async function readRevisions(calls: ClientCalls, keys: readonly string[]): Promi
     try {
       const found = await calls.ask(
         () => calls.any(),
-        ({ group }) => group.router.readMany(bytes, { level: ReadLevel.linearizable }),
+        ({ replica }) => replica.router.readMany(bytes, { level: ReadLevel.linearizable }),
       );
       return found.map((entry) => entry?.revision ?? 0);
     } catch {

@@ -188,7 +188,7 @@ export class ClientCalls implements Servers {
 
   #leader(): CallTarget {
     const told = this.#pick();
-    const leader = told.node?.group.log.leader();
+    const leader = told.node?.replica.log.leader();
     return this.#world.members().find(({ id }) => id === leader) ?? told;
   }
 

@@ -104,7 +104,7 @@ export class DriverCluster {
     this.#service = neighbour ? 'second' : 'first';
     this.#lastId = neighbour ? 500 : 0;
     this.#membersCheck = new MembersCheck(this.members, this.connections);
-    const hasStopped = ({ id, node }: Member): boolean => node?.group.leaveNotices.byRaftId.has(id) ?? true;
+    const hasStopped = ({ id, node }: Member): boolean => node?.replica.leaveNotices.byRaftId.has(id) ?? true;
     this.renewals = new Renewals(this.members, hasStopped);
   }
 
@@ -173,7 +173,7 @@ export class DriverCluster {
       service: this.#service,
       isEmbedded: settings.isEmbedded ?? false,
       superseded: (younger) => this.watch(this.#superseded(younger)),
-      clocksOf: (id) => this.members.get(id)?.node?.group.identity().time,
+      clocksOf: (id) => this.members.get(id)?.node?.replica.identity().time,
       note: (text) => this.note(text),
       started: (node) => this.onStarted(node),
       counted: (what) => this.count(what),
@@ -221,7 +221,7 @@ export class DriverCluster {
     this.leaseReaders?.changed(id, change);
     if (change.kind !== 'replaced' || !this.renewals.replaced(id, change.revision)) return;
     this.count('renewal');
-    const { store, keyCount } = this.members.get(id)!.node!.group.stateMachine;
+    const { store, keyCount } = this.members.get(id)!.node!.replica.stateMachine;
     this.note(`node ${id} begins again with ${keyCount} keys`);
     if (keyCount > 0) this.count('renewal with keys');
     this.log.renewed(change.revision, (key) => store.peekMeta(Buffer.from(key, 'latin1'))?.revision);
@@ -231,11 +231,11 @@ export class DriverCluster {
   /** Adds a node of another cluster to the gossip pool, for this time. */
   admitStranger(durationMs: number): void {
     // A new node adopts the only cluster that it sees, which is the stranger's while all members are slandered.
-    if (this.staying().some(({ isUp, node }) => isUp && node?.group.identity().cluster === undefined)) return;
+    if (this.staying().some(({ isUp, node }) => isUp && node?.replica.identity().cluster === undefined)) return;
     const process = new VirtualProcess(this.scheduler, 1, 0);
     const agent = startBareAgent({ pool: this.gossip, process, name: 'stranger' }, 1_000, 'another');
     void agent.join(
-      this.staying().flatMap(({ node }) => (node?.group.hasLeader ? node.member.localNode.serf.address : [])),
+      this.staying().flatMap(({ node }) => (node?.replica.hasLeader ? node.member.localNode.serf.address : [])),
     );
     this.#stranger?.end();
     this.#stranger = process;
@@ -268,7 +268,7 @@ export class DriverCluster {
     let best: { member: Member; status: RaftStatus } | undefined;
     for (const member of this.members.values()) {
       if (member.node === undefined || member.process?.isPaused) continue;
-      const status = member.node.group.log.status();
+      const status = member.node.replica.log.status();
       if (status.role === 'leader' && (best === undefined || status.term > best.status.term)) best = { member, status };
     }
     return best;
@@ -307,7 +307,7 @@ export class DriverCluster {
     if (voters.length !== Math.min(voterLimit, staying.length)) return false;
     if (voters.length + learners.length !== staying.length) return false;
     return staying.every(({ id, node }) => {
-      const status = node?.group.log.status();
+      const status = node?.replica.log.status();
       return (
         status !== undefined &&
         (voters.includes(id) || learners.includes(id)) &&
@@ -334,7 +334,7 @@ export class DriverCluster {
   *views(): Iterable<readonly [NodeId, NodeView]> {
     for (const { id, node, process, hasLeft } of this.members.values()) {
       if (hasLeft || this.dead.has(id)) continue;
-      const status = node?.group.log.status();
+      const status = node?.replica.log.status();
       const { term = 0, firstIndex = 0, lastIndex = 0, commitIndex = 0 } = status ?? {};
       const role = status === undefined ? 'down' : process?.isPaused ? 'paused' : status.role;
       yield [id, { role, term, firstIndex, lastIndex, commitIndex }];
@@ -344,7 +344,7 @@ export class DriverCluster {
   /** Describes the state of all nodes for an error message. */
   describe(): string {
     const nodes = this.staying().map(({ id, node }) => {
-      const status = node?.group.log.status();
+      const status = node?.replica.log.status();
       if (status === undefined) return `${id} down`;
       const { term, role, leader, commitIndex, appliedIndex, lastIndex, confState } = status;
       const { voters, learners } = confState;
@@ -354,13 +354,13 @@ export class DriverCluster {
   }
 
   #elected(leader: NodeId): void {
-    const { term, forsaken, appliedIndex } = this.members.get(leader)!.node!.group.log.status();
+    const { term, forsaken, appliedIndex } = this.members.get(leader)!.node!.replica.log.status();
     if (forsaken.size > 0) this.#recovered(leader, forsaken, appliedIndex);
     if (term > this.#lastTerm) this.count('election');
     this.#lastTerm = Math.max(this.#lastTerm, term);
     if (this.settings.mutation === 'lease-with-wild-clocks')
       for (const { id, process, node } of this.members.values())
-        process?.setRate(id === leader || node?.group.log.status().role === 'leader' ? 0.1 : 3);
+        process?.setRate(id === leader || node?.replica.log.status().role === 'leader' ? 0.1 : 3);
     if (this.settings.usesLease) this.#checkLeases(leader);
     this.onElected();
   }
@@ -372,15 +372,15 @@ export class DriverCluster {
     this.#check(() => this.renewals.elected(leader, forsaken));
     for (const index of this.#states.keys()) if (index > appliedIndex) this.#states.delete(index);
     this.#membersCheck.rewind(appliedIndex);
-    this.log.fork(this.members.get(leader)!.node!.group.stateMachine.appliedIndex);
+    this.log.fork(this.members.get(leader)!.node!.replica.stateMachine.appliedIndex);
   }
 
   /** While a node has a lease or has lent one, there must be no other leader with a later term. */
   #checkLeases(elected: NodeId): void {
-    const term = this.members.get(elected)?.node?.group.log.status().term ?? 0;
+    const term = this.members.get(elected)?.node?.replica.log.status().term ?? 0;
     for (const member of this.members.values()) {
       const { id, node } = member;
-      const raft = node?.group.log.node;
+      const raft = node?.replica.log.node;
       const hasLease = raft !== undefined && raft.status().term < term && raft.isLeaseValid();
       if (!hasLease && (id === elected || !member.hasLentBefore(term))) continue;
       const what = `node ${elected} was elected in term ${term} while node ${id} had a valid lease`;

@@ -64,15 +64,16 @@ export class LeaseReaders {
     const { scheduler, isOver, counted } = this.#world;
     if (scheduler.nowMs >= untilMs || isOver()) return;
     const { node, process } = member;
-    if (!process?.isPaused) node?.group.log.renewLease();
-    if (this.#check(member, this.#written) && !node!.group.log.isLeader) counted('read under the lease of a follower');
+    if (!process?.isPaused) node?.replica.log.renewLease();
+    if (this.#check(member, this.#written) && !node!.replica.log.isLeader)
+      counted('read under the lease of a follower');
     scheduler.after(scheduler.between(20, 70), () => this.#read(member, untilMs));
   }
 
   /** Returns whether the node has a lease. */
   #check({ id, node }: Member, writes: Iterable<readonly [name: string, index: number]>): boolean {
     if (!node) return false;
-    const { leaseTable, stateMachine } = node.group;
+    const { leaseTable, stateMachine } = node.replica;
     const view = this.#views.get(node) ?? new LeaseView(leaseTable.memory, node.clock, () => {});
     this.#views.set(node, view);
     if (!view.checkOpen()) return false;

@@ -32,7 +32,7 @@ export class Losses {
     // A survivor cannot prove the loss of members that it has never known, or that were removed long ago.
     const members = [...confState.voters, ...confState.learners];
     const knowsAll = ({ node }: Member): boolean => {
-      const known = node?.group.log.status().confState;
+      const known = node?.replica.log.status().confState;
       return known !== undefined && [...known.voters, ...known.learners].every((id) => members.includes(id));
     };
     // The farewell of a member that has left may have been lost in a partition.
@@ -40,7 +40,7 @@ export class Losses {
     // A node that needs a snapshot loses its state if the sender ends during the transfer.
     const firstIndex = this.#cluster.leader()!.status.firstIndex;
     const hasLog = ({ id, node }: Member): boolean =>
-      members.includes(id) && node?.group.isMember === true && node.group.log.status().lastIndex >= firstIndex;
+      members.includes(id) && node?.replica.isMember === true && node.replica.log.status().lastIndex >= firstIndex;
     if (members.some(hasEnded) || !survivors.every(knowsAll) || !survivors.some(hasLog)) return false;
     // Often the victims first acknowledge writes that no survivor gets.
     const aloneMs = scheduler.chance(0.5) ? scheduler.between(100, 900) : 0;

@@ -243,10 +243,10 @@ export class Member {
   /** Calls `Server.leave`, and ends the process. Returns how the departure has ended. */
   async stop(): Promise<string> {
     const process = this.#process!;
-    const { group, supervisor } = this.#node!;
-    const leave = group.leave.bind(group);
+    const { replica, supervisor } = this.#node!;
+    const leave = replica.leave.bind(replica);
     let how = 'ended';
-    group.leave = async () => (how = await leave());
+    replica.leave = async () => (how = await leave());
     this.isLeaving = true;
     await new Promise<void>((resolve, reject) => {
       process.onEnd(resolve);
@@ -345,13 +345,13 @@ export class Member {
           fail(new Violation('exception', `node ${this.id} has ended: ${error.message} (${String(error.cause)})`));
       },
     });
-    node.group.changes.listen((change) => this.#world.cacheChanged(this.id, change));
+    node.replica.changes.listen((change) => this.#world.cacheChanged(this.id, change));
     await node.supervisor.start();
     if (process.isEnded) return;
-    if (mutation === 'publish-again') publishAgain(node.group);
+    if (mutation === 'publish-again') publishAgain(node.replica);
     this.#node = node;
     this.#startedMs = scheduler.nowMs;
-    const raft = node.group.log.node;
+    const raft = node.replica.log.node;
     this.ahead.started(raft);
     const propose = raft.propose.bind(raft);
     raft.propose = (data) =>
@@ -398,7 +398,7 @@ export class Member {
         return transport.start({
           ...handler,
           onMessages: (from, messages) => {
-            const term = (): number => this.#node?.group.log.status().term ?? 0;
+            const term = (): number => this.#node?.replica.log.status().term ?? 0;
             // One by one, because a message can raise the term, so that the node ignores the heartbeats behind it.
             for (const message of messages) {
               this.#promises.received(message, term, clock.monotonicMs());

@@ -8,7 +8,7 @@ import { MembersCheck } from './members-check.ts';
 /** Node 1 leads in term 2, and applies the removal of node 3. Their link has worked for `calmMs`. */
 function remove({ term, calmMs }: { readonly term: number; readonly calmMs: number }, uptimeMs = 60_000): void {
   const log = { status: () => ({ role: 'leader', term: 2 }) };
-  const member = { node: { group: { log } }, process: { awakeMs: 60_000 }, uptimeMs } as Member;
+  const member = { node: { replica: { log } }, process: { awakeMs: 60_000 }, uptimeMs } as Member;
   const connections = { calmMs: () => calmMs } as unknown as Connections;
   const check = new MembersCheck(new Map([1, 2, 3].map((id) => [id, member])), connections);
   const confState = (...voters: number[]) => ({ voters, learners: [] }) as unknown as ConfState;

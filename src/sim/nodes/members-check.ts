@@ -38,7 +38,7 @@ export class MembersCheck {
       throw new Violation('members', `node ${stranger} was made a member, and is none of this cluster`);
     const gone = this.#known.filter((id) => !now.includes(id));
     this.#known = now;
-    const leader = this.#members.get(at)?.node?.group.log.status();
+    const leader = this.#members.get(at)?.node?.replica.log.status();
     // A new leader may commit a change that an earlier one had proposed for a good reason.
     if (leader?.role !== 'leader' || leader.term !== term) return;
     for (const id of gone)

@@ -80,7 +80,7 @@ export class Messages {
     if (commands !== plain || !this.#isHealthy(member)) return;
     const { subscribedMs, leavingMs } = this.#current.get(member.node!)!;
     const followsSubscriptionChange = subscribedMs === Infinity || leavingMs !== Infinity;
-    const isStuck = member.node!.group.health.node.checkStuck() !== undefined;
+    const isStuck = member.node!.replica.health.node.checkStuck() !== undefined;
     scheduler.after(promptMs, () => this.#checkPrompt(member, message, followsSubscriptionChange, isStuck));
   }
 
@@ -176,7 +176,7 @@ export class Messages {
   #isHealthy(member: Member): boolean {
     const { scheduler, members } = this.#world;
     const leader = this.#world.leader();
-    const log = leader?.node?.group.log;
+    const log = leader?.node?.replica.log;
     if (!leader || !log || log.status().appliedIndex < log.status().lastIndex) return false;
     const sinceMs = this.#termSinceMs.get(log.leaderTerm) ?? scheduler.nowMs;
     this.#termSinceMs.set(log.leaderTerm, sinceMs);

@@ -1,4 +1,4 @@
-import type { Group } from '#server/simulation';
+import type { Replica } from '#server/simulation';
 
 /** Known bugs of a node, to prove that the checks detect them. */
 export const driverMutations = [
@@ -23,16 +23,16 @@ export const driverMutations = [
 ] as const;
 export type DriverMutation = (typeof driverMutations)[number];
 
-export function publishAgain(group: Group): void {
-  const { listener } = group.messages;
+export function publishAgain(replica: Replica): void {
+  const { listener } = replica.messages;
   const { deliver } = listener;
-  const linkUp = group.linkUp.bind(group);
+  const linkUp = replica.linkUp.bind(replica);
   let lastBatch: Uint8Array | undefined;
   listener.deliver = (body, counts) => {
     if (body.length > 0) lastBatch = body;
     deliver(body, counts);
   };
-  group.linkUp = (id, time) => {
+  replica.linkUp = (id, time) => {
     linkUp(id, time);
     if (lastBatch) deliver(lastBatch, undefined);
   };

@@ -114,7 +114,7 @@ export class NearClient {
     try {
       const { type, revision } = await this.#calls.ask(
         () => this.#calls.any(),
-        ({ group }) => group.router.write(withIdempotency(set, `id ${value}`)),
+        ({ replica }) => replica.router.write(withIdempotency(set, `id ${value}`)),
       );
       if (type !== ReplyType.ok) throw new Error(`a write was answered with reply type ${type}`);
       this.#written.set(key, revision);
@@ -130,7 +130,7 @@ export class NearClient {
     const options = { level: ReadLevel.linearizable };
     const found = await this.#calls.ask(
       () => this.#calls.any(),
-      ({ group }) => group.router.read(Buffer.from(key), options),
+      ({ replica }) => replica.router.read(Buffer.from(key), options),
     );
     return found && { value: Buffer.from(found.value), revision: found.revision, ttlMs: undefined };
   }

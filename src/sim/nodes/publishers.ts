@@ -63,7 +63,7 @@ export class Publishers {
 
   /** Called when a node has started. */
   async join(node: SimulatedNode): Promise<void> {
-    node.group.changes.listen(({ key }) => {
+    node.replica.changes.listen(({ key }) => {
       const one = this.#publishers.get(textOf(key));
       // A client can read at the end of this turn. A snapshot has no key.
       for (const publisher of key.length === 0 ? this.#publishers.values() : one ? [one] : [])
@@ -76,7 +76,7 @@ export class Publishers {
     const disconnected = (): void => {
       for (const { audience } of this.#publishers.values()) audience.delete(node);
       this.#subscribed.delete(node);
-      if (!node.supervisor.node.member.group.serving.isLeaving)
+      if (!node.supervisor.node.member.replica.serving.isLeaving)
         node.clock.after(10, () => this.#world.watch(this.#subscribe(node)));
     };
     this.#subscribed.add(node);
@@ -94,8 +94,8 @@ export class Publishers {
     // A learner gets its log from a nearby voter, which can be faster than the messages of the leader.
     // So can the log of a new leader, until a node has caught up with its stream.
     const isKnown = ({ id, node }: Member): boolean =>
-      node!.group.messages.isOpen &&
-      senders.every(({ node }) => node!.group.log.status().confState.voters.includes(id));
+      node!.replica.messages.isOpen &&
+      senders.every(({ node }) => node!.replica.log.status().confState.voters.includes(id));
     const publisher: Publisher = {
       key: `told${++this.#count}`,
       senders,
@@ -180,7 +180,7 @@ export class Publishers {
       (sender.process?.awakeMs ?? 0) > neededMs &&
       termOf(sender) === term &&
       (sender === member ||
-        (sender.node!.group.log.otherMemberIds().includes(member.id) &&
+        (sender.node!.replica.log.otherMemberIds().includes(member.id) &&
           this.#connections.steadyMs(sender.id, member.id) > neededMs));
     return known.includes(member.id) && member.process!.awakeMs > neededMs && senders.every(isSteady);
   }
@@ -196,6 +196,6 @@ export class Publishers {
 const bytesOf = (word: string): Uint8Array => Buffer.from(word);
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 const numberOf = (value: Uint8Array | undefined): number => Number(value ? textOf(value) : 0);
-const termOf = ({ node }: Member): number | undefined => node?.group.log.status().term;
-const valueOn = ({ group }: SimulatedNode, { key }: Publisher): number =>
-  numberOf(group.stateMachine.read(bytesOf(key))?.value);
+const termOf = ({ node }: Member): number | undefined => node?.replica.log.status().term;
+const valueOn = ({ replica }: SimulatedNode, { key }: Publisher): number =>
+  numberOf(replica.stateMachine.read(bytesOf(key))?.value);

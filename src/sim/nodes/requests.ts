@@ -90,7 +90,7 @@ export function read(world: RequestWorld, key: string, seen?: Seen): Request {
     isRepeatable: true,
     send: async (node) => {
       const options = { level: skipsBarrier(node) ? ReadLevel.local : level };
-      const found = await node.group.router.read(Buffer.from(key), options);
+      const found = await node.replica.router.read(Buffer.from(key), options);
       const value = textOf(found?.value);
       seen?.set(key, { value, revision: found?.revision ?? 0 });
       return [{ f: 'get', key, value }];
@@ -107,8 +107,8 @@ function writeOnce(world: RequestWorld, key: string, seen: Seen): Request {
     keys: key,
     asked: [step],
     isRepeatable: true,
-    send: async ({ group }) => {
-      const reply = await group.router.write(withIdempotency(command, `id ${id}`));
+    send: async ({ replica }) => {
+      const reply = await replica.router.write(withIdempotency(command, `id ${id}`));
       return [answer(reply)];
     },
   });
@@ -185,9 +185,9 @@ function count({ scheduler, nextValue }: RequestWorld): Request {
     keys: key,
     asked,
     isRepeatable: true,
-    send: async ({ group }) => {
+    send: async ({ replica }) => {
       const command: Command = { type: CommandType.update, key: Buffer.from(key), update };
-      const { type, value } = await group.router.write(withIdempotency(command, `id ${id}`));
+      const { type, value } = await replica.router.write(withIdempotency(command, `id ${id}`));
       expect(type, ReplyType.ok);
       return [{ f: 'add', key, amount, sum: Number(textOf(value)) }];
     },

@@ -311,9 +311,9 @@ class DriverRun {
       accounts: () => this.#accounts,
       usesLease,
       usesScripts: usesScripts ?? false,
-      skipsBarrier: ({ group }) =>
+      skipsBarrier: ({ replica }) =>
         mutation === 'read-at-followers' ||
-        (mutation === 'read-without-barrier' && group.log.status().role === 'leader'),
+        (mutation === 'read-without-barrier' && replica.log.status().role === 'leader'),
       // Some values are long, so that the log fills its segments.
       nextValue: () => String(++this.#values).padEnd(this.#values % 2 === 0 ? this.#valueLength : 0, '.'),
     };
@@ -370,7 +370,7 @@ class DriverRun {
     if (elected !== undefined) this.#locks?.take(elected);
     if (elected !== undefined) await this.#newClient().send(write(world, key), elected);
     for (const member of this.#cluster.members.values())
-      if (member.node?.group.log.status().role === 'leader')
+      if (member.node?.replica.log.status().role === 'leader')
         this.#cluster.watch(this.#newClient().send(read(world, key), member));
   }
 

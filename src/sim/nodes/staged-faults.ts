@@ -64,7 +64,7 @@ export class StagedFaults {
     const healMs = 2_000;
     if (!this.#begin(healMs)) return false;
     this.#cluster.connections.deafensNext = true;
-    leader.node?.group.log.node.transferLeadership().then(
+    leader.node?.replica.log.node.transferLeadership().then(
       () => this.#cluster.count('transfer done'),
       () => {},
     );

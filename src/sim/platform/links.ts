@@ -1,6 +1,6 @@
 import { silentLogger } from '#base';
 import type { Message, NodeId, Transport, TransportHandler } from '#raft';
-import { featureLevel, type Group, handlePeerFrame, type Links, type PeerTime } from '#server/simulation';
+import { featureLevel, handlePeerFrame, type Links, type PeerTime, type Replica } from '#server/simulation';
 import type { Connections } from './connections.ts';
 import type { VirtualProcess } from './process.ts';
 
@@ -21,7 +21,7 @@ export interface LinkOptions {
  * `attach` whenever it may have adopted one.
  */
 export function linksOf(
-  group: Group,
+  replica: Replica,
   options: LinkOptions,
 ): Links & { attach(): void; receive(message: Message): void } {
   const { process, watch = (transport) => transport, clocksOf } = options;
@@ -34,23 +34,23 @@ export function linksOf(
 
   const attach = (): void => {
     if (open || !handler || process.isEnded) return;
-    const { id, cluster } = group.identity();
+    const { id, cluster } = replica.identity();
     if (cluster === undefined) return;
     const connections = options.connections();
     const transport = connections.transport(id, process, (from, kind, payload) => {
       const reply = (answer: number, bytes: Uint8Array): boolean => sendFrame(from, answer, bytes) === 'sent';
-      handlePeerFrame(group, from, kind, payload, reply, silentLogger);
+      handlePeerFrame(replica, from, kind, payload, reply, silentLogger);
     });
     open = { id, connections, transport };
     transport.start({
       ...handler,
       onConnect: (peer) => {
         features.set(peer, options.featureOf?.(peer) ?? featureLevel);
-        group.linkUp(peer, clocksOf?.(peer));
+        replica.linkUp(peer, clocksOf?.(peer));
         handler?.onConnect(peer);
       },
       onUnreachable: (peer) => {
-        group.linkDown(peer);
+        replica.linkDown(peer);
         handler?.onUnreachable(peer);
       },
     });

@@ -5,10 +5,10 @@ import { type Message, MessageType, makeMessage, type NodeId, type RaftNodeOptio
 import {
   type ClusterNode,
   createNodeContext,
-  type Group,
   nearCall,
   nearReads,
   type Platform,
+  type Replica,
   type RespApi,
   RespClient,
   type ServerContext,
@@ -93,8 +93,8 @@ export class SimulatedNode {
     return this.supervisor.node.member;
   }
 
-  get group(): Group {
-    return this.member.group;
+  get replica(): Replica {
+    return this.member.replica;
   }
 
   get id(): NodeId {
@@ -106,7 +106,7 @@ export class SimulatedNode {
   }
 
   get calls(): NodeCalls {
-    const { near, time } = this.group;
+    const { near, time } = this.replica;
     return {
       watch: watchCall(this.supervisor.node.watches, defaultLimits, silentLogger),
       near: nearCall(near, silentLogger),
@@ -121,7 +121,7 @@ export class SimulatedNode {
 
   /** Gives the node a later term without a leader, as if it had started an election that reached no peer. */
   hearOfLaterTerm(from: NodeId): void {
-    const term = this.group.log.status().term + 1;
+    const term = this.replica.log.status().term + 1;
     const refusal = makeMessage(MessageType.preVoteResponse, this.id, { from, term, reject: true });
     this.#options.process.post(() => this.#receive(refusal));
   }
@@ -175,8 +175,8 @@ export class SimulatedNode {
       tuning: { raft: { clock, random, defer, ...options.raft }, uptimeMs, deferWork, watchSegmentBytes: 512 },
       newClusterId: () => options.clusterId ?? Array.from({ length: 16 }, () => random.below(16).toString(16)).join(''),
       makeGossip: () => new PoolAgent(options),
-      connect: (group, localNode) => {
-        const links = linksOf(group, options);
+      connect: (replica, localNode) => {
+        const links = linksOf(replica, options);
         this.#receive = links.receive;
         localNode.onGossip(links.attach);
         return links;

@@ -74,7 +74,7 @@ export class ScriptedCluster {
 
   async #bootstrap(): Promise<void> {
     for (const member of this.members) await member.start(this.options.versions?.[member.id], member.id === 1);
-    const { log } = this.members[0].node.group;
+    const { log } = this.members[0].node.replica;
     while (log.status().confState.voters.length < this.members.length) await this.sleep(100);
     // The nodes become ready.
     await this.sleep(1_000);
@@ -143,7 +143,7 @@ export class ScriptedMember {
     };
     this.node = new version.SimulatedNode(nodeOptions);
     await this.node.supervisor.start();
-    const { leaseTable, log } = this.node.group;
+    const { leaseTable, log } = this.node.replica;
     this.#find = new version.LeaseView(leaseTable.memory, clock, () => log.renewLease()).guard(
       () => undefined,
       () => 0,

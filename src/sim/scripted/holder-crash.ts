@@ -42,7 +42,7 @@ export function simulateHolderCrash(options: HolderCrashOptions = {}): Promise<{
     await written;
     const key = Buffer.from('key');
     const hasStaleRead = members.some(
-      (member) => member.mayRead('key') && !member.node.group.stateMachine.store.peekMeta(key),
+      (member) => member.mayRead('key') && !member.node.replica.stateMachine.store.peekMeta(key),
     );
 
     losesEntries = false;

@@ -55,7 +55,7 @@ export interface CollectionsView {
 }
 
 /**
- * Manages an engine's collections: it opens, creates, combines, copies and encodes them, and estimates their growth.
+ * Manages a keyspace's collections: it opens, creates, combines, copies and encodes them, and estimates their growth.
  * Small collections are packed into their entries' values. Large collections are stored in trees, which this object
  * owns and frees.
  *

@@ -102,7 +102,7 @@ class FirstS3Fifo extends Eviction {
 /**
  * Yang, Zhang, Qiu, Yue, Rashmi: FIFO Queues are All You Need for Cache Eviction, SOSP 2023, algorithm 1. A new entry
  * starts in the small queue. If it is accessed there, it moves to the main queue. Otherwise it is evicted, and the
- * engine remembers its key (`Ghosts`). An entry with a remembered key starts in the main queue. In the main queue, an
+ * keyspace remembers its key (`Ghosts`). An entry with a remembered key starts in the main queue. In the main queue, an
  * access keeps an entry for another round.
  *
  * Unlike in the paper, an entry has a single access bit, and keeps it when it is promoted. Otherwise, if all bits in

@@ -12,7 +12,7 @@ export const MAX_STEPS = 4096;
 /** The maximum number of entries that one eviction migrates out of a previous policy's small queue. */
 const MAX_MIGRATED_ENTRIES = 64;
 
-/** The parts of the engine that a policy uses. */
+/** The parts of the keyspace that a policy uses. */
 export interface EvictionHost {
   readonly entries: Entries;
   readonly periods: AccessPeriods;
@@ -29,7 +29,7 @@ export interface EvictionHost {
 
 /**
  * Chooses the entries to evict. The choice depends only on the entries, their order and their bits, which are
- * replicated state. The engine removes them.
+ * replicated state. The keyspace removes them.
  *
  * Each entry is in the main queue or the small queue. Depending on the policy, the small queue holds new entries or
  * entries without a TTL. A touch is an access that is recorded in the replicated state.

@@ -13,7 +13,7 @@ const MIN_CACHED_BYTES = 2_048;
  */
 const MAX_UNHASHED_BYTES = 32 * 2 ** 20;
 
-/** The parts of `Engine` needed to read entries. */
+/** The parts of `Keyspace` needed to read entries. */
 interface Source {
   readonly arena: Arena;
   readonly entries: Entries;

@@ -18,7 +18,7 @@ interface Retired {
 }
 
 /**
- * Allocates the small arrays of the index from large slabs, which return to the system when their engine is collected
+ * Allocates the small arrays of the index from large slabs, which return to the system when their keyspace is collected
  * (docs/design/store.md#off-heap-memory). Such an array is called a block, and a run is a contiguous free range. The
  * pool uses the smallest run that fits, and merges adjacent runs. It delays the reuse of a block that an open snapshot
  * view may still read (see `retire`).

@@ -26,7 +26,7 @@ const MAX_LIVE_FRACTION = 0.875;
 
 /**
  * Stores records in large buffers (segments) outside the garbage-collected heap. A segment is filled from its start.
- * `Engine` may overwrite a record in place, but only if the new record has the same size and no view can see the old
+ * `Keyspace` may overwrite a record in place, but only if the new record has the same size and no view can see the old
  * one. Freeing a record marks it as dead and updates the counters. A segment without live records is reused. A record
  * larger than a quarter of a segment gets a dedicated buffer, in which it can also grow.
  *

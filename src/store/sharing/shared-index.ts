@@ -31,9 +31,9 @@ export interface IndexListener {
 }
 
 /**
- * The index through which other threads read the entries of an engine: extendible hashing with a sequence lock for each
+ * The index through which other threads read the entries of a keyspace: extendible hashing with a sequence lock for each
  * shard (`shared-layout.ts`). It duplicates each entry's position, revision and expiry time, in about 45 bytes. So the
- * engine's own tables need no locks.
+ * keyspace's own tables need no locks.
  *
  * Only one thread writes. It updates the index before it overwrites memory to which the index referred. So if a shard
  * has not changed during a read, the data is valid.

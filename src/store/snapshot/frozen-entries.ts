@@ -1,4 +1,4 @@
-import type { EngineView } from '../engine/engine-view.ts';
+import type { KeyspaceView } from '../keyspace/keyspace-view.ts';
 import { Bit, Queue } from '../records/entries.ts';
 import { RecordView } from '../records/record.ts';
 import type { Entry } from '../types.ts';
@@ -17,7 +17,7 @@ export interface FrozenEntries extends Iterable<FrozenEntry> {
 }
 
 /** Wraps a view as an iterable of its entries. Closing the result closes the view. */
-export function frozenEntries(view: EngineView): FrozenEntries {
+export function frozenEntries(view: KeyspaceView): FrozenEntries {
   let isClosed = false;
   return {
     hasExpiringFields: view.hasExpiringFields,
@@ -32,7 +32,7 @@ export function frozenEntries(view: EngineView): FrozenEntries {
   };
 }
 
-function entryOf({ entries, segments, expiryTimeOf, collections, nowMs }: EngineView, id: number): FrozenEntry {
+function entryOf({ entries, segments, expiryTimeOf, collections, nowMs }: KeyspaceView, id: number): FrozenEntry {
   const record = new RecordView();
   const bytes = segments[entries.segment(id)]!;
   record.read(bytes, entries.offset(id));

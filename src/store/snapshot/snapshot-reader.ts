@@ -4,10 +4,10 @@ import { hasFieldExpiry, hasTrees, type Part, partsOf, TAIL_BYTES } from '../col
 import { checkPacked } from '../collection/packed-items.ts';
 import { append, noRoots } from '../collection/stored-collection.ts';
 import { TreeItems } from '../collection/tree-items.ts';
-import { Engine } from '../engine/engine.ts';
-import { deleteDuplicates } from '../engine/rewrite.ts';
-import { stateHashOf } from '../engine/state-hash.ts';
 import { StoreError } from '../errors.ts';
+import { Keyspace } from '../keyspace/keyspace.ts';
+import { deleteDuplicates } from '../keyspace/rewrite.ts';
+import { stateHashOf } from '../keyspace/state-hash.ts';
 import { type LocalSettings, MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../options.ts';
 import { Queue } from '../records/entries.ts';
 import type { DamageListener, StoreRestorer } from '../types.ts';
@@ -41,13 +41,13 @@ interface ExpectedPart {
   readonly items: TreeItems;
 }
 
-/** Builds a new engine from a snapshot. `finish()` installs it only if the entry count and state hash are correct. */
+/** Builds a new keyspace from a snapshot. `finish()` installs it only if the entry count and state hash are correct. */
 export class SnapshotReader implements StoreRestorer {
   readonly #localSettings: LocalSettings;
-  readonly #install: (engine: Engine) => void;
+  readonly #install: (keyspace: Keyspace) => void;
   readonly #onDamage: DamageListener | undefined;
   readonly #frames: SnapshotFrameReader = new SnapshotFrameReader();
-  #engine: Engine | undefined;
+  #keyspace: Keyspace | undefined;
   /** How many of the entries that the header announced have not arrived yet. */
   #entriesLeft = 0;
   /** The snapshot's format version, from its header. */
@@ -55,7 +55,7 @@ export class SnapshotReader implements StoreRestorer {
   /** Whether a key has occurred more than once. */
   #hasDuplicates = false;
   #partial: PartialValue | undefined;
-  /** Receives each large value in turn. The engine copies it, and a new buffer for each would cost collections. */
+  /** Receives each large value in turn. The keyspace copies it, and a new buffer for each would cost collections. */
   #valueBuffer: Uint8Array = noBytes;
   /** The entry whose items are expected next. Its packed parts are undefined. */
   #collection: { readonly id: number; readonly parts: readonly (ExpectedPart | undefined)[] } | undefined;
@@ -65,7 +65,7 @@ export class SnapshotReader implements StoreRestorer {
    */
   #stage: FrameKind | 'failed' | 'over' | 'empty' = 'empty';
 
-  constructor(local: LocalSettings, install: (engine: Engine) => void, onDamage?: DamageListener) {
+  constructor(local: LocalSettings, install: (keyspace: Keyspace) => void, onDamage?: DamageListener) {
     this.#onDamage = onDamage;
     this.#localSettings = local;
     this.#install = install;
@@ -84,18 +84,18 @@ export class SnapshotReader implements StoreRestorer {
 
   finish(): void {
     this.#assertOpen();
-    const engine = this.#engine;
+    const keyspace = this.#keyspace;
     const isComplete = this.#stage === FrameKind.end && !this.#frames.hasPartialFrame;
     // Close this reader whether or not the snapshot is complete.
     this.abort();
-    if (!isComplete || engine === undefined) throw corruptSnapshotError('it ends before its last frame');
+    if (!isComplete || keyspace === undefined) throw corruptSnapshotError('it ends before its last frame');
     // Delete duplicates only now, because the snapshot's state hash includes them.
-    if (this.#hasDuplicates) deleteDuplicates(engine, this.#onDamage);
-    this.#install(engine);
+    if (this.#hasDuplicates) deleteDuplicates(keyspace, this.#onDamage);
+    this.#install(keyspace);
   }
 
   abort(): void {
-    this.#engine = undefined;
+    this.#keyspace = undefined;
     this.#partial = undefined;
     this.#valueBuffer = noBytes;
     this.#collection = undefined;
@@ -133,7 +133,7 @@ export class SnapshotReader implements StoreRestorer {
         throw corruptSnapshotError(`a frame of kind ${kind} comes after one of kind ${this.#stage}`);
       if (kind === FrameKind.entries) readPayload(payload, 'repeated', (reader) => this.#readEntry(reader));
       else if (kind === FrameKind.ghosts)
-        readPayload(payload, 'repeated', (reader) => this.#engine!.ghosts.append(reader.u32(), reader.u32()));
+        readPayload(payload, 'repeated', (reader) => this.#keyspace!.ghosts.append(reader.u32(), reader.u32()));
       else if (kind === FrameKind.end) readPayload(payload, 'once', (reader) => this.#readEnd(reader));
       else
         throw new StoreError(
@@ -144,7 +144,7 @@ export class SnapshotReader implements StoreRestorer {
     this.#stage = kind as FrameKind;
   }
 
-  /** Validates the header, and creates an empty engine with the snapshot's settings. */
+  /** Validates the header, and creates an empty keyspace with the snapshot's settings. */
   #readHeader(reader: ByteReader): void {
     const magic = reader.u32();
     if (magic !== MAGIC)
@@ -176,8 +176,8 @@ export class SnapshotReader implements StoreRestorer {
     const nowMs = reader.varint();
     this.#entriesLeft = reader.varint();
     const oldestGhostSlot = reader.varint();
-    this.#engine = new Engine(settings, this.#localSettings, oldestGhostSlot);
-    this.#engine.nowMs = nowMs;
+    this.#keyspace = new Keyspace(settings, this.#localSettings, oldestGhostSlot);
+    this.#keyspace.nowMs = nowMs;
   }
 
   #readEntry(reader: ByteReader): void {
@@ -190,7 +190,7 @@ export class SnapshotReader implements StoreRestorer {
     const flags = (bits & EntryBit.flags) === 0 ? 0 : reader.varint();
     const key = reader.bytes();
     const valueBytes = reader.varint();
-    const { maxKeyBytes, maxValueBytes } = this.#engine!.settings;
+    const { maxKeyBytes, maxValueBytes } = this.#keyspace!.settings;
     // Report an oversized key but keep its entry, because snapshots of earlier versions can contain one (see `Damage`).
     if (key.length > maxKeyBytes) this.#onDamage?.({ kind: 'long-key', key, revision });
     if (valueBytes > maxValueBytes || flags > 0xffff_ffff)
@@ -240,7 +240,7 @@ export class SnapshotReader implements StoreRestorer {
     this.#collection = undefined;
     if (parts.some((part) => part && !equalBytes(part.items.header.encode(), part.header)))
       throw corruptSnapshotError('the items of a collection do not match its header');
-    this.#engine!.collections.setRoots(id, parts[0]?.items.roots ?? noRoots, parts[1]?.items.roots);
+    this.#keyspace!.collections.setRoots(id, parts[0]?.items.roots ?? noRoots, parts[1]?.items.roots);
   }
 
   /** Inserts an entry. If it has trees, sets `#collection` to receive their items from the following frames. */
@@ -252,20 +252,20 @@ export class SnapshotReader implements StoreRestorer {
     expiresAtMs: number,
     flags: number,
   ): void {
-    const engine = this.#engine!;
+    const keyspace = this.#keyspace!;
     const hash = this.#localSettings.hash(key, 0, key.length);
     const touches = bits & EntryBit.touches;
     if (this.#entriesLeft-- === 0) throw corruptSnapshotError('it has more entries than its header says');
-    this.#hasDuplicates ||= engine.has(key, hash);
+    this.#hasDuplicates ||= keyspace.has(key, hash);
     const queue = (bits & EntryBit.small) === 0 ? Queue.main : Queue.small;
     this.#checkCollection(value, flags);
-    const id = engine.insert(hash, key, value, revision, expiresAtMs, flags, queue);
-    if (touches !== 0) engine.entries.setTouches(id, touches);
-    if ((bits & EntryBit.hand) !== 0) engine.eviction.hand = id;
+    const id = keyspace.insert(hash, key, value, revision, expiresAtMs, flags, queue);
+    if (touches !== 0) keyspace.entries.setTouches(id, touches);
+    if ((bits & EntryBit.hand) !== 0) keyspace.eviction.hand = id;
     if (!hasTrees(flags)) return;
     const toExpectedPart = ({ type, at, end }: Part): ExpectedPart => ({
       header: value.slice(at, end),
-      items: new TreeItems(engine.collections.tree, type, new CollectionHeader()),
+      items: new TreeItems(keyspace.collections.tree, type, new CollectionHeader()),
     });
     const parts = partsOf(flags, value, 0, value.length).map((part) =>
       part?.isInTrees ? toExpectedPart(part) : undefined,
@@ -299,10 +299,10 @@ export class SnapshotReader implements StoreRestorer {
   #readEnd(reader: ByteReader): void {
     const expected = reader.text();
     if (this.#entriesLeft !== 0) throw corruptSnapshotError(`${this.#entriesLeft} entries are missing`);
-    const hasExpiringFields = this.#engine!.fieldExpiry.size > 0;
+    const hasExpiringFields = this.#keyspace!.fieldExpiry.size > 0;
     if ((this.#version === FIELDS_VERSION) !== hasExpiringFields)
       throw corruptSnapshotError(`its use of hash field expiry does not match format ${this.#version}`);
-    const actual = stateHashOf(this.#engine!);
+    const actual = stateHashOf(this.#keyspace!);
     if (actual !== expected) throw corruptSnapshotError(`state hash mismatch: expected ${expected}, got ${actual}`);
   }
 }

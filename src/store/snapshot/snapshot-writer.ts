@@ -2,8 +2,8 @@ import { ByteWriter, writeItem } from '#base';
 import { hasTrees } from '../collection/entry-parts.ts';
 import type { StoredCollection } from '../collection/stored-collection.ts';
 import { TreeItems } from '../collection/tree-items.ts';
-import type { EngineView } from '../engine/engine-view.ts';
 import { StoreError } from '../errors.ts';
+import type { KeyspaceView } from '../keyspace/keyspace-view.ts';
 import { Bit, Queue } from '../records/entries.ts';
 import { RecordView } from '../records/record.ts';
 import type { StoreSnapshot } from '../types.ts';
@@ -29,14 +29,14 @@ const MAX_SLICE_ITEMS = 128;
  * view was opened.
  */
 export class SnapshotWriter implements StoreSnapshot {
-  readonly #view: EngineView;
+  readonly #view: KeyspaceView;
   readonly #writer: ByteWriter = new ByteWriter(CHUNK_BYTES + MAX_WHOLE_VALUE_BYTES);
   /** The collection of the last entry, if it has trees. */
   #collection: StoredCollection | undefined;
   #hasStarted = false;
   #isClosed = false;
 
-  constructor(view: EngineView) {
+  constructor(view: KeyspaceView) {
     this.#view = view;
   }
 
@@ -166,7 +166,7 @@ export class SnapshotWriter implements StoreSnapshot {
 }
 
 /** Returns the oldest format version that can represent the view. */
-function formatVersionOf({ hasExpiringFields, hasCollections }: EngineView): number {
+function formatVersionOf({ hasExpiringFields, hasCollections }: KeyspaceView): number {
   if (hasExpiringFields) return FIELDS_VERSION;
   return hasCollections ? COLLECTIONS_VERSION : VERSION;
 }

@@ -28,7 +28,7 @@ const suites = {
   'nodes without a vote': ['cluster/voters.waiting', 'without a vote|--voter=false'],
 } as const;
 
-/** The gate runs the other suites without threads, and the tests of `server/io` compare random requests with and without them. */
+/** The gate runs the other suites without threads, and the tests of `server/api/io` compare random requests with and without them. */
 const inGate: readonly string[] = ['gRPC calls', 'the same results on every path'];
 
 describe('with two I/O threads in each node', { skip }, () => {

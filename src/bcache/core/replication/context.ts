@@ -142,7 +142,7 @@ export class ReplicatorContext {
   /** Monotonic time at which this node started postponing a state transfer from a peer with fewer keys. */
   postponedAtMs: number = Number.NEGATIVE_INFINITY;
   /** The positions of this node when it began to close. Undefined until then. */
-  handover: readonly PositionEntry[] | undefined;
+  finalSync: readonly PositionEntry[] | undefined;
   readonly peerReports: Map<string, PeerReport> = new Map();
   /** Whether all peers have reported and none is a source (see `PeerReport.isSource`). */
   hasNoSource = false;
@@ -201,7 +201,7 @@ export class ReplicatorContext {
   /** The status to report to peers. Reading it may refresh the cached key count. */
   get status(): Status {
     const isPartial = this.store.hasDropped || this.topUp !== undefined;
-    return { keys: this.countLastingKeys(), isPartial, isClosing: this.handover !== undefined };
+    return { keys: this.countLastingKeys(), isPartial, isClosing: this.finalSync !== undefined };
   }
 
   /** Counts the keys that do not expire soon. The result is cached. */

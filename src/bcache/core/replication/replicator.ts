@@ -14,6 +14,7 @@ import type { Change } from '../record/change.ts';
 import { clockErrorMs } from '../record/cluster-time.ts';
 import { ReplicatorContext } from './context.ts';
 import { tickDeparted } from './departed.ts';
+import { beginFinalSync, isFinalSyncDone } from './final-sync.ts';
 import {
   abortStateTransfer,
   receiveStateBusy,
@@ -24,7 +25,6 @@ import {
   sendChunks,
   tickStateTransfers,
 } from './full-state.ts';
-import { beginHandover, isHandedOver } from './handover.ts';
 import { holdHistory, trimHistory } from './history.ts';
 import { decodeMessage, type Message, MessageType } from './message.ts';
 import { tickOverflow } from './overflow-period.ts';
@@ -47,7 +47,7 @@ import { isAwaitingTopUp } from './top-up.ts';
  *
  * - `version.ts` decides which of two records wins, `cluster-time.ts` issues the stamps for that, `merge.ts` merges.
  * - `send.ts` sends updates and requests. `receive-updates.ts` and `receive-positions.ts` process incoming messages.
- * - `readiness.ts` decides when a new node has the data of its cluster, `handover.ts` when a closing node may leave.
+ * - `readiness.ts` decides when a new node has the data of its cluster, `final-sync.ts` when a closing node may leave.
  * - `certainty.ts` lets a node that has dropped tombstones accept old records.
  * - `top-up.ts` fetches more keys (a top-up) if a full state came from a peer that has evicted some.
  * - `refetch.ts` fetches dropped values again after a change of limits, and `history.ts` frees confirmed updates.
@@ -192,13 +192,13 @@ export class Replicator extends ReplicatorContext {
     limitSpace(this, space, limits);
   }
 
-  /** Reports that this node is closing. Keep driving it until `isHandedOver`. */
-  beginHandover(): void {
-    beginHandover(this);
+  /** Reports that this node is closing. Keep driving it until `isFinalSyncDone`. */
+  beginFinalSync(): void {
+    beginFinalSync(this);
   }
 
-  get isHandedOver(): boolean {
-    return isHandedOver(this);
+  get isFinalSyncDone(): boolean {
+    return isFinalSyncDone(this);
   }
 
   /** Frees the log and all transfers. Call `take` first, so that no published record is lost. */
@@ -224,7 +224,7 @@ export class Replicator extends ReplicatorContext {
     tickOverflow(this);
     if (!this.isSyncing) for (const position of this.positions.all()) pullAgain(this, position);
     // A closing node polls its peers until they have its updates.
-    if (this.handover !== undefined) requestAllPositions(this);
+    if (this.finalSync !== undefined) requestAllPositions(this);
     if (this.monotonicMs < this.exchangeAtMs) return;
     // Schedule the next exchange with a jitter of ±25%.
     this.exchangeAtMs = this.monotonicMs + this.exchangeMs * (0.75 + this.random.next() / 2);

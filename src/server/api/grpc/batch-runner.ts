@@ -19,9 +19,9 @@ import {
   type WriteReceiver,
 } from '#protocol/commands';
 import { changedKeysOf } from '#state';
-import { stampOfStep } from '../../group/step-stamp.ts';
-import type { ValueReader } from '../../group/value-reader.ts';
+import type { ValueReader } from '../../replica/value-reader.ts';
 import { type ReadResult, RecentReads } from './recent-reads.ts';
+import { stampOfStep } from './step-stamp.ts';
 import { callContextOf } from './unary.ts';
 import { submitTo } from './write-call.ts';
 

@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import type { Clock } from '#base';
 import type { GrpcServer } from '#grpc';
 import { adminService, cacheService, cacheServiceV1 } from '#protocol';
-import type { NearCaches } from '../../near/near-caches.ts';
+import type { NearCaches } from '../../replica/near/near-caches.ts';
 import type { ApiOptions } from '../api-options.ts';
 import { type AdminHandler, adminCalls } from './admin.ts';
 import { batchCall } from './batch.ts';

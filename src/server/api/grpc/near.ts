@@ -10,8 +10,8 @@ import {
   v1Keys,
   v1NearResponse,
 } from '#protocol';
-import type { NearCache } from '../../near/near-cache.ts';
-import type { NearCaches } from '../../near/near-caches.ts';
+import type { NearCache } from '../../replica/near/near-cache.ts';
+import type { NearCaches } from '../../replica/near/near-caches.ts';
 import { toServiceError, type UnaryHandler } from './unary.ts';
 
 type GetNear =

@@ -1,7 +1,7 @@
 import type { Logger } from '#base';
 import type { StreamCall } from '#grpc';
 import { type cacheServiceV1, type Limits, v1WatchResponse, type WatchedNews, watchFilter } from '#protocol';
-import type { OpenWatch, WatchSource } from '../../watch/watch-service.ts';
+import type { OpenWatch, WatchSource } from '../../replica/watch/watch-service.ts';
 import { toServiceError } from './unary.ts';
 
 type WatchRequest = ReturnType<typeof cacheServiceV1.watch.requestDeserialize>;

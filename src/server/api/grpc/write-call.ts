@@ -1,6 +1,6 @@
 import type { Command, CommandHandler, Reply, RequestOptions } from '#protocol';
 import type { WriteReceiver } from '#protocol/commands';
-import { forwardResult } from '../../log/write-receiver.ts';
+import { forwardResult } from '#protocol/commands';
 
 /** Starts a write, and reports the outcome to `receiver` exactly once. */
 type Submit = (command: Command, receiver: WriteReceiver, options: RequestOptions) => void;

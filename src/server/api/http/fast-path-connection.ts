@@ -17,7 +17,7 @@ export interface HttpFastPathOptions {
    * Takes over a connection that the fast path cannot serve. The socket is paused. `unparsedBytes` have already
    * been pushed back into the socket. `heldMs` is how long the fast path has waited for the rest of that request.
    */
-  readonly handOver: (socket: Socket, unparsedBytes: Buffer | undefined, heldMs: number) => void;
+  readonly transferSocket: (socket: Socket, unparsedBytes: Buffer | undefined, heldMs: number) => void;
   /** Closes a connection whose client stopped sending in the middle of a request. */
   readonly rejectTruncated: (socket: Socket) => void;
   /** Returns whether the fast path should serve a request. If not, the request is handed over. Default: always true. */
@@ -75,7 +75,7 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
   readonly #host: FastPathHost;
   readonly #writer: ResponseWriter;
   readonly #caller: ConnectionCaller;
-  /** The bytes of an incomplete request. `#handOverFrom` also passes unprocessed bytes to `handOver` here. */
+  /** The bytes of an incomplete request. `#transferFrom` also passes unprocessed bytes to `transferSocket` here. */
   #partialRequest: Buffer | undefined;
   /** Number of chunks in `#partialRequest`. */
   #chunkCount = 0;
@@ -107,7 +107,7 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
   /** Whether the client should move to another node after its pending responses. */
   #isDismissed = false;
   /** Whether the connection has been handed over. */
-  #isHandedOver = false;
+  #isTransferred = false;
   readonly #onData = (chunk: Buffer): void => this.#receive(chunk);
   readonly #onDrain = (): void => {
     if (!this.#writer.onDrain()) return;
@@ -248,11 +248,11 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
   }
 
   /** Hands the connection and all unprocessed bytes to `node:http`. */
-  handOver(): void {
+  transferSocket(): void {
     const socket = this.#socket;
     const unparsedBytes = this.#partialRequest;
     this.#partialRequest = undefined;
-    this.#isHandedOver = true;
+    this.#isTransferred = true;
     const heldMs = this.#measureWait();
     this.#writer.flush();
     this.#host.forget(this);
@@ -263,7 +263,7 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
     this.#writer.releaseLater();
     socket.pause();
     if (unparsedBytes !== undefined) socket.unshift(unparsedBytes);
-    this.#host.options.handOver(socket, unparsedBytes, heldMs);
+    this.#host.options.transferSocket(socket, unparsedBytes, heldMs);
   }
 
   /** Returns how long the incomplete request has been waiting for its rest, or 0 if there is none. */
@@ -316,10 +316,10 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
   #serveNext(bytes: Buffer, at: number): number {
     const { options, parser } = this.#host;
     const request = parser.read(bytes, at, this.#lastHeaderLines);
-    if (request === 'other') return this.#handOverFrom(bytes, at);
+    if (request === 'other') return this.#transferFrom(bytes, at);
     if (request === 'more') return this.#holdIncomplete(bytes, at);
     if (request.bodyBytes > options.maxBodyBytes || options.shouldServe?.(request) === false)
-      return this.#handOverFrom(bytes, at);
+      return this.#transferFrom(bytes, at);
     const { method, end } = request;
     if (end > bytes.length) return this.#holdIncomplete(bytes, at);
     this.heldMs = 0;
@@ -361,7 +361,7 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
       if (canUseFastPath) this.#slowReadCount++;
       // `node:http` serves reads concurrently, which is better if all of them need the general path.
       if (!canUseFastPath || this.#slowReadCount > maxSlowReads) {
-        this.#handOverFrom(this.#requestBuffer.subarray(0, end), start);
+        this.#transferFrom(this.#requestBuffer.subarray(0, end), start);
         return;
       }
     }
@@ -380,16 +380,16 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
       this.#chunkCount > maxRequestChunks ||
       (isFirstChunk && waiting.size >= maxWaiting)
     )
-      return this.#handOverFrom(bytes, at);
+      return this.#transferFrom(bytes, at);
     if (isFirstChunk) waiting.set(this, performance.now());
     this.#partialRequest = bytes.subarray(at);
     return bytes.length;
   }
 
   /** Hands the connection over, starting with the request at `at`. Returns the end of `bytes`. */
-  #handOverFrom(bytes: Buffer, at: number): number {
+  #transferFrom(bytes: Buffer, at: number): number {
     this.#partialRequest = bytes.subarray(at);
-    this.handOver();
+    this.transferSocket();
     return bytes.length;
   }
 
@@ -408,13 +408,13 @@ export class FastPathConnection implements HttpExchange, GetClient, SetClient {
   }
 
   #resumeReading(): void {
-    if (this.#isServing || this.#writer.isFull || this.#isYielding || this.#isHandedOver) return;
+    if (this.#isServing || this.#writer.isFull || this.#isYielding || this.#isTransferred) return;
     if (this.#socket.isPaused()) this.#socket.resume();
   }
 
   #yieldIfOutOfTime(): void {
     const { slices } = this.#host.options.resources;
-    if (this.#isYielding || this.#isHandedOver || slices.checkTimeLeft()) return;
+    if (this.#isYielding || this.#isTransferred || slices.checkTimeLeft()) return;
     this.#isYielding = true;
     this.#socket.pause();
     void slices.next().then(() => {

@@ -43,7 +43,8 @@ async function start() {
     resources: new ClientResources(),
     idleMs: 60_000,
     serve: (exchange) => new Promise((resolve) => exchanges.push({ exchange, done: resolve })),
-    handOver: (socket) => handedOver.push((socket.read(socket.readableLength) as Buffer | null) ?? Buffer.alloc(0)),
+    transferSocket: (socket) =>
+      handedOver.push((socket.read(socket.readableLength) as Buffer | null) ?? Buffer.alloc(0)),
     rejectTruncated: (socket) => {
       cutOff.push(socket);
       socket.destroy();
@@ -125,7 +126,8 @@ test('an incomplete request leaves the fast path after a time; it is refused if 
 
 test('only a limited number of incomplete requests wait in the fast path', async () => {
   const { handedOver, socket, fastPath } = await start();
-  for (let i = 0; i < 256; i++) fastPath.waiting.set({ handOver: () => undefined } as never, Number.POSITIVE_INFINITY);
+  for (let i = 0; i < 256; i++)
+    fastPath.waiting.set({ transferSocket: () => undefined } as never, Number.POSITIVE_INFINITY);
   socket.write(post.slice(0, 30));
   await until('it leaves at once', () => handedOver.length === 1);
   assert.equal(String(handedOver[0]), post.slice(0, 30));
@@ -214,7 +216,7 @@ test('a large answer is written in parts, so that the time limit of a slow TLS c
     resources: new ClientResources(),
     idleMs: 60_000,
     serve: async (exchange) => exchange.respond(200, { 'content-length': 64_000_000 }, Buffer.alloc(64_000_000)),
-    handOver: () => {},
+    transferSocket: () => {},
     rejectTruncated: () => {},
     maxBodyBytes: 1_000,
   });

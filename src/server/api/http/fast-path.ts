@@ -46,7 +46,7 @@ export class HttpFastPath implements FastPathHost {
     this.#connections.add(new FastPathConnection(socket, this));
     if (this.#timerCancellers.length > 0) return;
     this.#timerCancellers = [
-      alignedClock.every(incompleteCheckMs, () => this.#handOverStalled()),
+      alignedClock.every(incompleteCheckMs, () => this.#transferStalled()),
       alignedClock.every(idleCheckMs, () => this.checkIdle()),
     ];
   }
@@ -85,8 +85,9 @@ export class HttpFastPath implements FastPathHost {
     if (this.#connections.size === 0) this.#stopTimers();
   }
 
-  #handOverStalled(): void {
+  #transferStalled(): void {
     const nowMs = performance.now();
-    for (const [connection, sinceMs] of this.waiting) if (nowMs - sinceMs >= incompleteTimeoutMs) connection.handOver();
+    for (const [connection, sinceMs] of this.waiting)
+      if (nowMs - sinceMs >= incompleteTimeoutMs) connection.transferSocket();
   }
 }

@@ -136,7 +136,7 @@ export class HttpApi {
       ...options,
       idleMs,
       resources: this.#resources,
-      handOver: (socket, unparsedBytes, heldMs) => {
+      transferSocket: (socket, unparsedBytes, heldMs) => {
         if (heldMs > 0) this.#heldMs.set(socket, heldMs);
         if (unparsedBytes !== undefined && !unparsedBytes.includes('\n')) this.#socketsInRequestLine.add(socket);
         this.#nodeHttpSockets.add(socket);

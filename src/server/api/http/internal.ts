@@ -1,9 +1,9 @@
 import { type Activity, allows, type Grant, type ServerInfo } from '#protocol/commands';
 import type { KeyGroups } from '../../observe/key-groups.ts';
 import type { Overview } from '../../observe/overview.ts';
+import { pagePaths, readPageFile } from '../../observe/page/files.ts';
 import type { RequestHistory } from '../../observe/request-history.ts';
 import type { ServerStatus } from '../../observe/status.ts';
-import { pagePaths, readPageFile } from '../../page/files.ts';
 import type { ResponseBody } from './exchange.ts';
 
 /** A response from one of the internal endpoints under `/-/`. */

@@ -3,8 +3,8 @@ import type { Socket } from 'node:net';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { until } from '#testing';
-import { RelayedSocket } from '../../io/relayed-socket.ts';
 import { Client, get, post, start } from '../../test/http.ts';
+import { RelayedSocket } from '../io/relayed-socket.ts';
 
 /** The fast path hands over a request with this header. */
 const byNode = 'TE: trailers\r\n';

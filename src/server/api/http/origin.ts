@@ -1,8 +1,8 @@
 import { isIP } from 'node:net';
 import { isLoopback, settingAdvice, settingName } from '#base';
 import { DcacheError, type HttpHeaders } from '#protocol/commands';
-import type { ClientSecurity } from '../../security/client-security.ts';
-import type { ResolvedOptions } from '../../settings/options.ts';
+import type { ClientSecurity } from '../../config/security/client-security.ts';
+import type { ResolvedOptions } from '../../config/settings/options.ts';
 
 /** Maximum number of characters of a header that an error message quotes. */
 const maxQuotedLength = 100;

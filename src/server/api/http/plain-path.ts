@@ -11,7 +11,7 @@ import { HttpSetFastPath } from './set-fast-path.ts';
  */
 export interface PlainPathOptions
   extends HttpServiceOptions,
-    Pick<HttpFastPathOptions, 'resources' | 'idleMs' | 'handOver' | 'shouldServe'> {
+    Pick<HttpFastPathOptions, 'resources' | 'idleMs' | 'transferSocket' | 'shouldServe'> {
   /** Gives reads direct access to the store. If undefined, all reads go through the `HttpService`. */
   readonly views?: ValueViews | undefined;
 }

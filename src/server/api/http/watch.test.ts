@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { set } from '#state/testing';
 import { until } from '#testing';
+import { progressIntervalMs } from '../../replica/watch/watch-service.ts';
 import { Client, get, start } from '../../test/http.ts';
 import { cluster, Watched } from '../../test/watched.ts';
-import { progressIntervalMs } from '../../watch/watch-service.ts';
 
 /** A header for the fast path, and one for node:http. */
 const ways = { 'fast path': '', 'node:http': 'TE: trailers\r\n' };

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import type { Writable } from 'node:stream';
 import { encodeKey, type HttpKeysRequest, toDcacheError, type WatchedNews } from '#protocol/commands';
-import type { WatchSource } from '../../watch/watch-service.ts';
+import type { WatchSource } from '../../replica/watch/watch-service.ts';
 import type { HttpExchange, ResponseHeaders } from './exchange.ts';
 
 /** The response headers for server-sent events, which the HTML standard defines. */

@@ -7,7 +7,7 @@ import { atOnce } from '#base';
 import type { Words } from '#redis';
 import { EventFormat, JsonFormat, ReplyScanner, readCommands } from '#redis';
 import { eventually } from '#testing';
-import { startRedis, type TestRedis } from '../../solo/testing.ts';
+import { startRedis, type TestRedis } from '../../node/solo/testing.ts';
 import { ClientResources } from '../client-resources.ts';
 import { InnerSocket } from './inner-socket.ts';
 

@@ -7,7 +7,7 @@ import type { StoreAccess } from './store-access.ts';
 /** The polling interval while clients are waiting. No event signals that a node has become ready. */
 const pollIntervalMs = 50;
 
-type Context = Pick<BackupContext, 'group' | 'lease' | 'tasks' | 'changes' | 'clock' | 'timing'>;
+type Context = Pick<BackupContext, 'replica' | 'lease' | 'tasks' | 'changes' | 'clock' | 'timing'>;
 
 /**
  * Tells the serving monitor whether the backup lets this node serve clients. This depends on the writer lease:
@@ -51,7 +51,7 @@ export class AvailabilityMonitor {
 
   /** Recomputes the availability, and limits reads under the read lease. */
   #update(): void {
-    const { group, lease, tasks, clock } = this.#context;
+    const { replica, lease, tasks, clock } = this.#context;
     this.#cancelTimer?.();
     if (tasks.signal.aborted) return;
     const localLeaseState = lease.checkState();
@@ -67,9 +67,9 @@ export class AvailabilityMonitor {
     // that a pause here can only make the deadline earlier.
     const now = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
     const remainingMs = Math.min(lease.checkRemainingMs(), leaderLeaseState === 'valid' ? Number.POSITIVE_INFINITY : 0);
-    group.leaseTable.capExpiry({ monotonicMs: now.monotonicMs + remainingMs, wallMs: now.wallMs + remainingMs });
+    replica.leaseTable.capExpiry({ monotonicMs: now.monotonicMs + remainingMs, wallMs: now.wallMs + remainingMs });
     const hasExpired = next.reason === reasons.leaseExpired;
     const leaseFault = leaderLeaseState === 'confirming' ? 'confirming' : hasExpired ? 'expired' : undefined;
-    group.serving.setAvailability({ ...next, lease: leaseFault });
+    replica.serving.setAvailability({ ...next, lease: leaseFault });
   }
 }

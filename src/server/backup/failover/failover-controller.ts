@@ -1,9 +1,9 @@
 import { BackupError } from '#backup';
 import { assert, pause } from '#base';
 import { DcacheError } from '#protocol/commands';
-import type { BackupView, ClusterAction } from '../../members/cluster-action.ts';
-import { logRepeatIntervalMs } from '../../members/cluster-watch.ts';
-import type { LogRank } from '../../members/recovery-plan.ts';
+import type { BackupView, ClusterAction } from '../../cluster/bootstrap/cluster-action.ts';
+import { logRepeatIntervalMs } from '../../cluster/bootstrap/cluster-watch.ts';
+import type { LogRank } from '../../cluster/recovery/recovery-plan.ts';
 import type { BackupContext } from '../backup-context.ts';
 import { hasNetwork } from '../lease/writer-hosts.ts';
 import { electionMs, type FailoverFacts, obstacleOf, untilUnresponsiveMs, viewOf } from '../policy/failover-policy.ts';
@@ -98,10 +98,10 @@ export class FailoverController {
 
   /** Collects the current inputs of the failover policy, without accessing the object store. */
   facts(): FailoverFacts {
-    const { chain, uploader, node, group, localNode, hosts, settings, timing, clock } = this.#context;
+    const { chain, uploader, node, replica, localNode, hosts, settings, timing, clock } = this.#context;
     const { raftId, hasHistory } = localNode.openLog;
-    const voters = group.status()?.confState.voters ?? [];
-    const nonVoterRole = group.isMember ? 'learner' : 'none';
+    const voters = replica.status()?.confState.voters ?? [];
+    const nonVoterRole = replica.isMember ? 'learner' : 'none';
     return {
       state: this.#state,
       nowMs: clock.monotonicMs(),
@@ -166,13 +166,13 @@ export class FailoverController {
    * another cluster claimed first.
    */
   async claimBackup(cluster: string): Promise<boolean> {
-    const { group, tasks, timing, clock } = this.#context;
+    const { replica, tasks, timing, clock } = this.#context;
     if (this.#state.name !== 'claiming') this.#state = beginClaim(this.#state, undefined);
     expectState(this.#state, 'claiming');
     const { verdict } = this.#state;
     await this.#probe.end();
     try {
-      return await group.replaceState(() => startFromBackup(this.#context, cluster, verdict));
+      return await replica.replaceState(() => startFromBackup(this.#context, cluster, verdict));
     } catch (error) {
       if (!verdict || !(error instanceof BackupError) || tasks.signal.aborted) throw error;
       // `foreign` means that another cluster claimed the backup first. After any other error, a new process fails to
@@ -190,7 +190,7 @@ export class FailoverController {
   /** Enters the `member` state. Call this once Raft is running. */
   start(): void {
     this.#enterState(becomeMember(this.#state));
-    this.#context.group.log.onLeaderChange(() => this.#onLeaderChange());
+    this.#context.replica.log.onLeaderChange(() => this.#onLeaderChange());
     this.#onLeaderChange();
   }
 
@@ -208,9 +208,9 @@ export class FailoverController {
    * so any task may call it after reading a record.
    */
   enterStandbyIfReplaced(): boolean {
-    const { localNode, group } = this.#context;
+    const { localNode, replica } = this.#context;
     if (this.#state.name === 'member' && localNode.action().kind === 'enter-standby')
-      this.#retire(group.hasLeader || this.#handover.isSealed ? 'replaced' : 'overtaken');
+      this.#retire(replica.hasLeader || this.#handover.isSealed ? 'replaced' : 'overtaken');
     return this.isStandby;
   }
 
@@ -219,18 +219,18 @@ export class FailoverController {
    * has retired in order to fail over, or rejects with a `DcacheError`.
    */
   async permitFailover(): Promise<void> {
-    const { group, chain, tasks, changes, timing } = this.#context;
+    const { replica, chain, tasks, changes, timing } = this.#context;
     const preconditionError = (reason: string): Error =>
       new DcacheError('precondition-failed', `${reason}; nothing was done`);
     // Allow time for a failed election, for reading the backup, and for several failover timeouts.
     const timeoutMs = electionMs + startupCheckTimeoutMs + 3 * timing.takeoverMs;
     this.#waitingOperatorCount++;
-    await changes.until(() => this.isStandby || group.hasLeader || tasks.signal.aborted, timeoutMs);
+    await changes.until(() => this.isStandby || replica.hasLeader || tasks.signal.aborted, timeoutMs);
     this.#waitingOperatorCount--;
     // This node has retired in order to fail over, which is what the operator requested.
     if (hasUnsavedTail(this.#state)) return;
     if (this.isStandby) throw preconditionError('another cluster has taken over the backup');
-    if (group.hasLeader) throw preconditionError('the cluster has a leader, so it has not lost its majority');
+    if (replica.hasLeader) throw preconditionError('the cluster has a leader, so it has not lost its majority');
     throw preconditionError(
       tasks.errors.get('handover')?.message ?? `a leader is still writing to ${chain.archive.url}`,
     );
@@ -243,21 +243,21 @@ export class FailoverController {
   }
 
   #onLeaderChange(): void {
-    const { group, localNode, tasks, changes, clock } = this.#context;
+    const { replica, localNode, tasks, changes, clock } = this.#context;
     if (this.#state.name !== 'member') return;
-    this.#state = changeLeader(this.#state, group.hasLeader, clock.monotonicMs());
+    this.#state = changeLeader(this.#state, replica.hasLeader, clock.monotonicMs());
     this.#logRank = 'unknown';
     this.#lastFullPollAtMs = Number.NEGATIVE_INFINITY;
-    if (group.log.isLeader || localNode.discovery) tasks.wake('handover');
+    if (replica.log.isLeader || localNode.discovery) tasks.wake('handover');
     changes.notify();
   }
 
   /** Records whether this process has served or joined a cluster, and updates the addresses that discovery contacts. */
   #recordProgressAndDiscover(): void {
-    const { group, localNode, chain } = this.#context;
-    const hasLeader = isMemberWithLeader(this.#state) && group.hasLeader;
-    if (hasLeader && group.serving.phase === 'open') this.#isNewProcess = false;
-    if (hasLeader && !group.log.isLeader) this.#context.hosts.isNetworkProven = true;
+    const { replica, localNode, chain } = this.#context;
+    const hasLeader = isMemberWithLeader(this.#state) && replica.hasLeader;
+    if (hasLeader && replica.serving.phase === 'open') this.#isNewProcess = false;
+    if (hasLeader && !replica.log.isLeader) this.#context.hosts.isNetworkProven = true;
     // The addresses of a writer that has shut down may belong to other programs by now.
     const { addresses = [], hosts } = chain.head?.isReleased === false ? chain.head : {};
     const hasTriedAdvertised = this.#probe.result.probedMs >= alternateAddressDelayMs;
@@ -268,9 +268,9 @@ export class FailoverController {
 
   /** Whether discovery can stop. Knowing a leader is not enough, because Raft can reconnect before gossip does. */
   #hasFoundCluster(): boolean {
-    const { group, localNode, node } = this.#context;
+    const { replica, localNode, node } = this.#context;
     if (!isMemberWithLeader(this.#state)) return false;
-    return !localNode.discovery || group.log.isLeader || localNode.membersOf(node.cluster()).length > 0;
+    return !localNode.discovery || replica.log.isLeader || localNode.membersOf(node.cluster()).length > 0;
   }
 
   /** Returns the delay until the next poll. Clients are waiting, so a poll runs right after the failover timeout. */
@@ -291,7 +291,7 @@ export class FailoverController {
     // The leader polls on behalf of its followers.
     if (isStableWriter && !isActiveLeader) return this.#probe.end();
     if (state.name === 'member' && !isMemberWithLeader(state) && localNode.discovery)
-      this.#logRank = this.#context.group.recovery.pollLogRank();
+      this.#logRank = this.#context.replica.recovery.pollLogRank();
     const isFullPoll =
       !isStableWriter || lease.checkNeedsStore() || clock.monotonicMs() - this.#lastFullPollAtMs >= timing.idlePollMs;
     if (isFullPoll) this.#lastFullPollAtMs = clock.monotonicMs();
@@ -328,7 +328,7 @@ export class FailoverController {
       this.enterStandbyIfReplaced();
       return;
     }
-    if (kind === 'hand-over') return isActiveLeader ? this.#handover.release() : undefined;
+    if (kind === 'transfer-leadership') return isActiveLeader ? this.#handover.release() : undefined;
     // Upload even without a leader, because a new instance may replace a cluster that is waiting for its majority.
     if (kind === 'continue' && this.view().hasLostLeader) await this.#uploadCommitted();
     if (kind === 'continue' || kind === 'refuse') return this.#keepServing(isActiveLeader);
@@ -389,7 +389,7 @@ export class FailoverController {
     if (!this.isStandby && machine.revision > (chain.head?.position.revision ?? 0)) await uploader.upload();
   }
 
-  /** Stops this node's Raft group permanently and enters standby. */
+  /** Stops this node's replica permanently and enters standby. */
   #retire(cause: RetirementCause): void {
     const { tasks, logger } = this.#context;
     const hasServedClients = !this.#isNewProcess;
@@ -445,7 +445,7 @@ export class FailoverController {
   /** Replaces this node with an empty one. `isSaved` is true if the backup has all of its writes. */
   #restart(state: Restart['state'], { isSaved }: Pick<Restart, 'isSaved'>): void {
     expectState(this.#state, 'claiming', 'retired');
-    assert(this.#context.group.serving.phase !== 'open', 'a node must stop serving before it is replaced');
+    assert(this.#context.replica.serving.phase !== 'open', 'a node must stop serving before it is replaced');
     this.#context.tasks.stop();
     const { isNetworkProven } = this.#context.hosts;
     this.#options.onRestart({

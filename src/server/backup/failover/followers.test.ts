@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Announcement, encodeTags } from '../../members/announcement.ts';
+import { type Announcement, encodeTags } from '../../cluster/gossip/announcement.ts';
 import { unknownSuccessor } from '../lease/possible-successors.ts';
 import { checkFollowers, leaderReportOf } from './followers.ts';
 
@@ -14,7 +14,7 @@ function contextOf(facts: Partial<typeof healthy>, announcement: Partial<Announc
   const raft = { id: 1, progress: [{ id: 1 }, { id: 2, isActive }], confState: { voters: [1, 2], learners: [] } };
   const log = { id: 1, leader: () => 2, status: () => raft };
   return {
-    group: {
+    replica: {
       log,
       nameOf: () => 'n2',
       links: { ensureConnected: () => isConnected },

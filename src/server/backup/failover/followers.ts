@@ -1,17 +1,17 @@
 import { formatAddress } from '#base';
-import { announcementOf } from '../../members/announcement.ts';
+import { announcementOf } from '../../cluster/gossip/announcement.ts';
 import type { BackupContext } from '../backup-context.ts';
 import { type Follower, type LeaderReport, unknownSuccessor } from '../lease/possible-successors.ts';
 import { isExpectedToFailOver } from '../policy/failover-rule.ts';
 
-type Context = Pick<BackupContext, 'group' | 'localNode'>;
+type Context = Pick<BackupContext, 'replica' | 'localNode'>;
 
 /**
  * Describes the other members for the leader's `WriterLease`, including members that have left. Starts connecting to
  * any active follower that has no connection.
  */
-export function checkFollowers({ group, localNode }: Context): Follower[] {
-  const { id: selfId, progress, confState } = group.log.status();
+export function checkFollowers({ replica, localNode }: Context): Follower[] {
+  const { id: selfId, progress, confState } = replica.log.status();
   const membersById = new Map(localNode.serf.members().map((member) => [announcementOf(member).raftId, member]));
   const ownAnnouncement = announcementOf(localNode.serf.localMember());
   const ids = new Set([...progress.map(({ id }) => id), ...membersById.keys()]);
@@ -26,19 +26,19 @@ export function checkFollowers({ group, localNode }: Context): Follower[] {
     // If gossip does not know the member, assume that it can take over the backup.
     const mayFailOver =
       !member || isExpectedToFailOver(announcementOf(member), ownAnnouncement, confState.voters.length);
-    const name = group.nameOf(id);
+    const name = replica.nameOf(id);
     // A member is accounted for while it is active in Raft and connected to this leader.
-    const isAccountedFor = raftProgress.isActive && name !== undefined && group.links.ensureConnected(id, name);
+    const isAccountedFor = raftProgress.isActive && name !== undefined && replica.links.ensureConnected(id, name);
     return [{ id, address, isAccountedFor, mayFailOver }];
   });
 }
 
 /** Returns what gossip tells this follower about the leader's lease, or undefined if no leader is reachable. */
-export function leaderReportOf({ group, localNode }: Context): LeaderReport | undefined {
+export function leaderReportOf({ replica, localNode }: Context): LeaderReport | undefined {
   const announcements = localNode.membersOf(localNode.openLog.cluster).map(announcementOf);
-  const leader = announcements.find(({ raftId }) => raftId === group.log.leader());
-  if (!leader || !group.ensureLeaderConnected()) return undefined;
-  const { voters, learners } = group.log.status().confState;
+  const leader = announcements.find(({ raftId }) => raftId === replica.log.leader());
+  if (!leader || !replica.ensureLeaderConnected()) return undefined;
+  const { voters, learners } = replica.log.status().confState;
   const possibleSuccessors = new Set(
     announcements.filter((member) => isExpectedToFailOver(member, leader, voters.length)).map(({ raftId }) => raftId),
   );
@@ -46,7 +46,7 @@ export function leaderReportOf({ group, localNode }: Context): LeaderReport | un
   // If the lease has expired although no member is reported missing, an unidentified node may have taken over.
   const missing = leader.missing ?? (hasExpired ? [unknownSuccessor] : []);
   return {
-    missing: missing.filter((id) => id !== group.log.id),
+    missing: missing.filter((id) => id !== replica.log.id),
     alive: [...voters, ...learners].filter((id) => possibleSuccessors.has(id)),
   };
 }

@@ -4,7 +4,7 @@ import type { BackupContext } from '../backup-context.ts';
 
 type Context = Pick<
   BackupContext,
-  'group' | 'node' | 'chain' | 'uploader' | 'lease' | 'changes' | 'timing' | 'clock' | 'logger'
+  'replica' | 'node' | 'chain' | 'uploader' | 'lease' | 'changes' | 'timing' | 'clock' | 'logger'
 >;
 
 /** After a release, the cluster accepts writes again if no successor appears within this many failover timeouts. */
@@ -90,7 +90,7 @@ export class Handover {
   }
 
   async #appendSeal({ isSealed }: { readonly isSealed: boolean }): Promise<void> {
-    const { log, groupCommit } = this.#context.group;
+    const { log, writeBatcher } = this.#context.replica;
     // Give up when leadership changes. Unlike a client, a failover must not keep waiting for the outcome.
     let stopWatching = (): void => {};
     const termEnded = new Promise((_, reject) => {
@@ -98,6 +98,6 @@ export class Handover {
         reject(new DcacheError('not-leader', 'the leader changed while sealing the cluster for a handover')),
       );
     });
-    await Promise.race([groupCommit.append({ type: CommandType.seal, isSealed }), termEnded]).finally(stopWatching);
+    await Promise.race([writeBatcher.append({ type: CommandType.seal, isSealed }), termEnded]).finally(stopWatching);
   }
 }

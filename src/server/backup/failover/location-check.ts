@@ -1,7 +1,7 @@
 import { settingName } from '#base';
-import type { IdFile } from '../../log/id-file.ts';
-import { announcementOf } from '../../members/announcement.ts';
-import { logRepeatIntervalMs } from '../../members/cluster-watch.ts';
+import { logRepeatIntervalMs } from '../../cluster/bootstrap/cluster-watch.ts';
+import { announcementOf } from '../../cluster/gossip/announcement.ts';
+import type { IdFile } from '../../cluster/id-file.ts';
 import type { BackupContext } from '../backup-context.ts';
 import { type LookupResult, ObjectLookup } from './object-lookup.ts';
 
@@ -17,7 +17,10 @@ const compareIntervalMs = 120_000;
 const checkTimeoutMs = 8_000;
 const minTaskIntervalMs = 1_000;
 
-type Context = Pick<BackupContext, 'group' | 'localNode' | 'chain' | 'node' | 'tasks' | 'timing' | 'clock' | 'logger'>;
+type Context = Pick<
+  BackupContext,
+  'replica' | 'localNode' | 'chain' | 'node' | 'tasks' | 'timing' | 'clock' | 'logger'
+>;
 
 /**
  * Checks that this node can use its backup location, and that the other members have the same one. It writes an object
@@ -79,7 +82,7 @@ export class LocationCheck {
 
   /** Whether all other voters are confirmed to share this location. */
   get isConfirmed(): boolean {
-    const { log } = this.#context.group;
+    const { log } = this.#context.replica;
     return this.isShared && log.status().confState.voters.every((id) => id === log.id || this.#confirmed.has(id));
   }
 
@@ -87,8 +90,8 @@ export class LocationCheck {
    * Why this follower cannot access the object store. Undefined on the leader, whose regular requests reveal errors.
    */
   get accessError(): string | undefined {
-    const { chain, group, clock } = this.#context;
-    if (group.log.isLeader) return undefined;
+    const { chain, replica, clock } = this.#context;
+    if (replica.log.isLeader) return undefined;
     const isOverdue = this.#isChecking && clock.monotonicMs() - this.#lastCheckAtMs >= checkTimeoutMs;
     return this.#error?.message ?? (isOverdue ? `${chain.archive.url} is not responding` : undefined);
   }
@@ -96,9 +99,9 @@ export class LocationCheck {
   /** Describes which members use a different location. Undefined while `isShared` is true. */
   get mismatch(): string | undefined {
     if (this.isShared) return undefined;
-    const { chain, group } = this.#context;
+    const { chain, replica } = this.#context;
     // A node that has restarted without its data has two IDs.
-    const names = [...new Set([...this.#mismatched].map((id) => group.nameOf(id) ?? id))].sort();
+    const names = [...new Set([...this.#mismatched].map((id) => replica.nameOf(id) ?? id))].sort();
     return (
       `${chain.archive.url} is not shared with ${names.join(', ')}. Backups continue, but failover is ` +
       `disabled. Use the same ${settingName('backup')} on all nodes: one bucket and prefix, or a directory on ` +
@@ -108,9 +111,9 @@ export class LocationCheck {
 
   async #runDueChecks(): Promise<void> {
     if (!this.#isMember()) return;
-    const { group, chain, clock } = this.#context;
-    const { voters } = group.log.status().confState;
-    const isFollowingVoter = voters.includes(group.log.id) && group.hasLeader && !group.log.isLeader;
+    const { replica, chain, clock } = this.#context;
+    const { voters } = replica.log.status().confState;
+    const isFollowingVoter = voters.includes(replica.log.id) && replica.hasLeader && !replica.log.isLeader;
     const peers = this.#updatePeers();
     const nowMs = clock.monotonicMs();
     const recheckIntervalMs = isFollowingVoter && voters.length === 2 ? pairCompareIntervalMs : compareIntervalMs;
@@ -131,8 +134,8 @@ export class LocationCheck {
    * check. Returns those that are connected and support object lookups.
    */
   #updatePeers(): number[] {
-    const { group, localNode, node } = this.#context;
-    const { voters, learners } = group.log.status().confState;
+    const { replica, localNode, node } = this.#context;
+    const { voters, learners } = replica.log.status().confState;
     const memberIds = new Set([...voters, ...learners]);
     const peers: number[] = [];
     for (const member of localNode.membersOf(node.cluster())) {
@@ -145,10 +148,10 @@ export class LocationCheck {
       if (declinesVote && learners.includes(id)) this.#mismatched.delete(id);
       else if (!hasBackup) {
         if (isVoter || learners.includes(id)) this.#mismatched.add(id);
-      } else if (needsCheck && group.links.ensureConnected(id, member.name)) peers.push(id);
+      } else if (needsCheck && replica.links.ensureConnected(id, member.name)) peers.push(id);
     }
     // Without a leader, a node does not know the current members.
-    if (group.hasLeader && group.isMember) this.#forgetAllExcept(memberIds);
+    if (replica.hasLeader && replica.isMember) this.#forgetAllExcept(memberIds);
     return peers;
   }
 
@@ -208,7 +211,7 @@ export class LocationCheck {
       this.#mismatched.add(id);
       this.#confirmed.delete(id);
     }
-    this.#context.group.health.update();
+    this.#context.replica.health.update();
   }
 
   #saveAndWarn(): void {

@@ -1,6 +1,6 @@
 import { isTestObject } from '#backup';
 import { ByteReader, BytesError, ByteWriter } from '#base';
-import { ForwardFrame } from '../../peers/forwarder.ts';
+import { ForwardFrame } from '../../cluster/peers/forwarder.ts';
 import type { BackupContext } from '../backup-context.ts';
 
 /*
@@ -15,7 +15,7 @@ const replyTimeoutMs = 4_000;
 
 /** Asks other members whether they find a test object in their backup location, and replies to their requests. */
 export class ObjectLookup {
-  readonly #context: Pick<BackupContext, 'group' | 'chain' | 'clock'>;
+  readonly #context: Pick<BackupContext, 'replica' | 'chain' | 'clock'>;
   readonly #onLookup: (from: number, result: LookupResult) => void;
   /** This node's unanswered requests, by the member's Raft ID. */
   readonly #pending = new Map<number, { readonly name: string; readonly settle: (result: LookupResult) => void }>();
@@ -24,7 +24,7 @@ export class ObjectLookup {
 
   /** `onLookup` is called with each result that this node sends. */
   constructor(
-    context: Pick<BackupContext, 'group' | 'chain' | 'clock'>,
+    context: Pick<BackupContext, 'replica' | 'chain' | 'clock'>,
     onLookup: (from: number, result: LookupResult) => void,
   ) {
     this.#context = context;
@@ -78,6 +78,6 @@ export class ObjectLookup {
   /** Returns whether the frame was sent. */
   #send(to: number, kind: (typeof kinds)[number], name: string): boolean {
     const frame = new ByteWriter(32).u8(kinds.indexOf(kind)).text(name).copy();
-    return this.#context.group.links.sendFrame(to, ForwardFrame.backupLookup, frame) === 'sent';
+    return this.#context.replica.links.sendFrame(to, ForwardFrame.backupLookup, frame) === 'sent';
   }
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HandClock } from '#testing';
-import { type Announcement, encodeTags } from '../../members/announcement.ts';
+import { type Announcement, encodeTags } from '../../cluster/gossip/announcement.ts';
 import type { LeaseState } from '../lease/writer-lease.ts';
 import { StoreAccess } from './store-access.ts';
 
@@ -21,7 +21,7 @@ function twoMembers() {
         clock,
         lease: term === undefined ? { checkState: () => 'valid' } : lease,
         node: { leaderTerm: () => term, cluster: () => 'c' },
-        group: { log: { leader: () => 1, status: () => ({ confState: { voters: [1, 2] } }) } },
+        replica: { log: { leader: () => 1, status: () => ({ confState: { voters: [1, 2] } }) } },
         localNode: { membersOf: () => [{ tags }], announce },
         tasks: { errors, repeat: (_name: string, _interval: unknown, run: () => void) => run() },
         timing: { pollMs: 1_000, stepDownMs: 4_000 },

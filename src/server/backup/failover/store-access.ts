@@ -1,5 +1,5 @@
 import { isFull } from '#backup';
-import { type Announcement, announcementOf, type PoolMember } from '../../members/announcement.ts';
+import { type Announcement, announcementOf, type PoolMember } from '../../cluster/gossip/announcement.ts';
 import type { BackupContext } from '../backup-context.ts';
 import type { LeaseState } from '../lease/writer-lease.ts';
 import type { SilenceWatch } from './silence-watch.ts';
@@ -75,14 +75,14 @@ export class StoreAccess {
   }
 
   get #leaderAnnouncement(): Announcement | undefined {
-    const { group, localNode, node } = this.#context;
-    const leader = localNode.membersOf(node.cluster()).find((member) => raftIdOf(member) === group.log.leader());
+    const { replica, localNode, node } = this.#context;
+    const leader = localNode.membersOf(node.cluster()).find((member) => raftIdOf(member) === replica.log.leader());
     return leader && announcementOf(leader);
   }
 
   /** Announces this leader's access, and transfers leadership if it is failing while another member has access. */
   async #checkAsLeader(): Promise<void> {
-    const { group, localNode, node, chain, lease, tasks, timing, clock, logger } = this.#context;
+    const { replica, localNode, node, chain, lease, tasks, timing, clock, logger } = this.#context;
     const nowMs = clock.monotonicMs();
     // Cap the elapsed time, so that a process pause is not counted.
     const elapsedMs = Math.min(nowMs - this.#lastCheckAtMs, timing.pollMs);
@@ -98,7 +98,7 @@ export class StoreAccess {
       isBackupFailing: this.isLeaderFailing,
     });
     if (!isFailing) return;
-    const { voters } = group.log.status().confState;
+    const { voters } = replica.log.status().confState;
     const candidates = localNode
       .membersOf(node.cluster())
       .filter((member) => announcementOf(member).storeAccess === 'reachable');
@@ -106,7 +106,7 @@ export class StoreAccess {
     const successor =
       candidates.find((member) => voters.includes(raftIdOf(member))) ??
       candidates.find((member) => !announcementOf(member).declinesVote);
-    if (successor && (await group.departure.transferTo(raftIdOf(successor), 'backup unreachable')))
+    if (successor && (await replica.departure.transferTo(raftIdOf(successor), 'backup unreachable')))
       logger.warn({}, `this node cannot use ${chain.archive.url}, so it transferred leadership to ${successor.name}`);
   }
 
@@ -115,8 +115,8 @@ export class StoreAccess {
    * Announces `reachable` if that succeeds, so that the leader can choose this node as its successor.
    */
   async #checkAsFollower(): Promise<void> {
-    const { group, localNode, clock } = this.#context;
-    const shouldTestAccess = group.serving.phase === 'open' && this.#hasLeaderLostAccess;
+    const { replica, localNode, clock } = this.#context;
+    const shouldTestAccess = replica.serving.phase === 'open' && this.#hasLeaderLostAccess;
     const canLead = shouldTestAccess && (await this.#uploadAndTestAccess().catch(() => false));
     localNode.announce({ storeAccess: canLead ? 'reachable' : undefined, isBackupFailing: false });
     this.#lastCheckAtMs = clock.monotonicMs();

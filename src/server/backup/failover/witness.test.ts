@@ -33,7 +33,7 @@ async function stepsOf(head: Partial<typeof record>, facts: Partial<typeof usual
   let ask!: () => Promise<void>;
   const context = {
     ...{ clock, chain, logger: { ...silentLogger, warn }, timing: { leaseMs }, node: { cluster: () => 'one' } },
-    group: { log, hasLeader: false },
+    replica: { log, hasLeader: false },
     uploader: { id: 'self', vote },
     lease: { isSteady, regain: (append: typeof vote) => append() },
     tasks: {

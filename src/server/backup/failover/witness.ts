@@ -43,12 +43,12 @@ export class Witness {
   }
 
   start(): void {
-    const { group, tasks, timing, clock } = this.#context;
+    const { replica, tasks, timing, clock } = this.#context;
     const noteLeadership = (): void => {
-      if (group.log.isLeader) this.#ownTerm = group.log.leaderTerm;
+      if (replica.log.isLeader) this.#ownTerm = replica.log.leaderTerm;
     };
     noteLeadership();
-    group.log.onLeaderChange(() => {
+    replica.log.onLeaderChange(() => {
       noteLeadership();
       this.#leaderChangedAtMs = clock.monotonicMs();
       this.#wasPaused = !this.#context.lease.isSteady;
@@ -58,7 +58,7 @@ export class Witness {
     const isUrgent = (): boolean =>
       this.#isAtomic !== false &&
       this.#isInTwoVoterCluster() &&
-      (!group.hasLeader || this.#checkPartnerLost() || this.#partnerLag !== undefined);
+      (!replica.hasLeader || this.#checkPartnerLost() || this.#partnerLag !== undefined);
     const intervalMs = (): number => (isUrgent() && !tasks.errors.has('vote') ? urgentCheckIntervalMs : timing.pollMs);
     void tasks.repeat('vote', intervalMs, () => this.#requestVoteIfNeeded());
   }
@@ -74,12 +74,12 @@ export class Witness {
   }
 
   async #requestVoteIfNeeded(): Promise<void> {
-    const { group, chain, uploader, lease, timing, clock, logger } = this.#context;
+    const { replica, chain, uploader, lease, timing, clock, logger } = this.#context;
     // The object store is tested on the first run, at startup, so that the test does not delay a vote.
     this.#isAtomic ??= await this.#testObjectStore();
     if (!this.#isAtomic || !this.#isInTwoVoterCluster()) return;
     if (!this.#checkPartnerLost() || !this.#wouldWin()) return;
-    const raftNode = group.log.node;
+    const raftNode = replica.log.node;
     const readStartMs = clock.monotonicMs();
     // This read acts as a pre-vote: a node that cannot reach the object store does not raise its term.
     await chain.read();
@@ -87,13 +87,13 @@ export class Witness {
     // Trust the read for only one lease period. After that, a newer record may have been written and already pruned, or
     // a standby may have taken over.
     const isReadFresh = (): boolean => clock.monotonicMs() - readStartMs < timing.leaseMs;
-    const { leaderTerm } = group.log;
-    const hasNewLeader = (): boolean => group.hasLeader && group.log.leaderTerm !== leaderTerm;
+    const { leaderTerm } = replica.log;
+    const hasNewLeader = (): boolean => replica.hasLeader && replica.log.leaderTerm !== leaderTerm;
     while (isReadFresh() && this.#wouldWin() && !hasNewLeader()) {
       const wasLastLeader = this.#isLastLeader();
       // Become a candidate. The result is the term to request the vote for, or undefined if Raft is not ready.
       const term = raftNode.standBeforeWitness();
-      if (wasLastLeader) this.#ownTerm = group.log.status().term;
+      if (wasLastLeader) this.#ownTerm = replica.log.status().term;
       const { head } = chain;
       if (term === undefined) {
         await pause(clock, candidacyRetryMs);
@@ -132,8 +132,8 @@ export class Witness {
   }
 
   #isInTwoVoterCluster(): boolean {
-    const { group, tasks } = this.#context;
-    return !tasks.signal.aborted && this.#isMember() && group.log.status().confState.voters.length === 2;
+    const { replica, tasks } = this.#context;
+    return !tasks.signal.aborted && this.#isMember() && replica.log.status().confState.voters.length === 2;
   }
 
   /**
@@ -141,20 +141,20 @@ export class Witness {
    * raises the other voter's term.
    */
   #isLastLeader(): boolean {
-    return this.#context.group.log.status().term === this.#ownTerm;
+    return this.#context.replica.log.status().term === this.#ownTerm;
   }
 
   /** Applies Raft's voting rule, treating the last backup record as the voter's log. */
   #wouldWin(): boolean {
-    const { group, chain, uploader, node } = this.#context;
+    const { replica, chain, uploader, node } = this.#context;
     const { head } = chain;
-    if (!this.#isInTwoVoterCluster() || !group.log.node.mayAskWitness || chain.missingObject || chain.newerFormat)
+    if (!this.#isInTwoVoterCluster() || !replica.log.node.mayAskWitness || chain.missingObject || chain.newerFormat)
       return false;
     // If the voters had separate backups, each could win the vote of its own backup.
     if (!this.#isShared() && !this.#isLastLeader()) return false;
     // A backup that has not been read yet may still grant the vote, but an empty one cannot.
     if (!head) return chain.pollCount === 0;
-    const { lastTerm, lastIndex } = group.log.status();
+    const { lastTerm, lastIndex } = replica.log.status();
     if (head.cluster !== node.cluster() || head.isReleased || lastIndex < head.position.index) return false;
     return lastTerm >= head.term || head.leader === uploader.id;
   }
@@ -165,8 +165,8 @@ export class Witness {
    * promotion back to voter.
    */
   #checkPartnerLost(): boolean {
-    const { group, clock } = this.#context;
-    const { id, role, leader, term, lastTerm, progress } = group.log.status();
+    const { replica, clock } = this.#context;
+    const { id, role, leader, term, lastTerm, progress } = replica.log.status();
     const nowMs = clock.monotonicMs();
     // A term beyond that of the last log entry means that an election has begun.
     const responseTimeoutMs = term === lastTerm ? preVoteTimeoutMs : electionTimeoutMs;
@@ -174,7 +174,7 @@ export class Witness {
     if (leader === undefined) return nowMs - this.#leaderChangedAtMs >= waitMs;
     const partner = progress.find((member) => member.id !== id && !member.isLearner);
     if (role !== 'leader' || !partner) return false;
-    const isBecomingSoleVoter = group.log.pendingMembers().at(-1)?.voters.length === 1;
+    const isBecomingSoleVoter = replica.log.pendingMembers().at(-1)?.voters.length === 1;
     if (isBecomingSoleVoter) return false;
     const ownProgress = progress.find((member) => member.id === id)!;
     // After a pause or a long script, the partner's response may still be unread.
@@ -183,6 +183,6 @@ export class Witness {
       this.#partnerLag = { index: partner.matchIndex, sinceMs: nowMs };
     const isStuck = this.#partnerLag !== undefined && nowMs - this.#partnerLag.sinceMs >= stuckTimeoutMs;
     const isOnlyPartnerFull = partner.hasRoom === false && ownProgress.hasRoom;
-    return isStuck || isOnlyPartnerFull || !group.links.ensureConnected(partner.id, group.nameOf(partner.id) ?? '');
+    return isStuck || isOnlyPartnerFull || !replica.links.ensureConnected(partner.id, replica.nameOf(partner.id) ?? '');
   }
 }

@@ -1,7 +1,7 @@
 import type { DiskKind, Head, WriterHosts } from '#backup';
-import type { Group } from '../../group/group.ts';
-import { announcementOf } from '../../members/announcement.ts';
-import type { LocalNode } from '../../members/local-node.ts';
+import { announcementOf } from '../../cluster/gossip/announcement.ts';
+import type { LocalNode } from '../../cluster/local-node.ts';
+import type { Replica } from '../../replica/replica.ts';
 
 /** Ranks the kinds of storage, from least to most durable. */
 const durability = { none: 0, directory: 1, volume: 2 } as const;
@@ -21,11 +21,11 @@ export function hasNetwork({ hosts, addresses = [] }: Pick<Head, 'hosts' | 'addr
 export class HostFacts {
   /** Whether this process has joined another instance or been joined from another host. Preserved across failovers. */
   isNetworkProven: boolean;
-  readonly #group: Pick<Group, 'status'>;
+  readonly #replica: Pick<Replica, 'status'>;
   readonly #localNode: LocalNode;
 
-  constructor(group: Pick<Group, 'status'>, localNode: LocalNode, isNetworkProven: boolean) {
-    this.#group = group;
+  constructor(replica: Pick<Replica, 'status'>, localNode: LocalNode, isNetworkProven: boolean) {
+    this.#replica = replica;
     this.#localNode = localNode;
     this.isNetworkProven = isNetworkProven;
   }
@@ -36,7 +36,7 @@ export class HostFacts {
    */
   checkNetwork(): void {
     const { serf } = this.#localNode;
-    const { voters = [], learners = [] } = this.#group.status()?.confState ?? {};
+    const { voters = [], learners = [] } = this.#replica.status()?.confState ?? {};
     for (const member of serf.members()) {
       const id = announcementOf(member).raftId ?? 0;
       // Require a different address, because a process in the same container can join even without a network.
@@ -49,7 +49,7 @@ export class HostFacts {
   describe(): WriterHosts {
     this.checkNetwork();
     const { serf, discovery, diskKind, openLog } = this.#localNode;
-    const { voters = [], learners = [] } = this.#group.status()?.confState ?? {};
+    const { voters = [], learners = [] } = this.#replica.status()?.confState ?? {};
     const disks: Record<string, DiskKind> = diskKind ? { [openLog.raftId]: diskKind } : {};
     for (const { raftId, disk } of serf.members().map(announcementOf))
       if (raftId && disk && voters.includes(raftId)) disks[raftId] = disk;
@@ -88,7 +88,7 @@ export class HostFacts {
     if (isReleased || !diskKind || voterIds.every((id) => id === openLog.raftId)) return false;
     if (hasOldData && (cluster !== openLog.cluster || !voterIds.includes(openLog.raftId))) return true;
     // The record by which one of two voters continues alone still lists both, but it has a new term.
-    const lastTerm = this.#group.status()?.lastTerm ?? 0;
+    const lastTerm = this.#replica.status()?.lastTerm ?? 0;
     return cluster === openLog.cluster && lastTerm > 0 && term > lastTerm;
   }
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { decideAction } from '../../members/cluster-action.ts';
+import { decideAction } from '../../cluster/bootstrap/cluster-action.ts';
 import {
   availabilityOf,
   electionMs,

@@ -1,6 +1,6 @@
 import type { Head } from '#backup';
 import type { Availability } from '#protocol/commands';
-import { type BackupView, isVacant, type LastRecord } from '../../members/cluster-action.ts';
+import { type BackupView, isVacant, type LastRecord } from '../../cluster/bootstrap/cluster-action.ts';
 import { hasNetwork } from '../lease/writer-hosts.ts';
 import type { LeaseState } from '../lease/writer-lease.ts';
 import { type FollowerFacts, failsOverAutomatically } from './failover-rule.ts';

@@ -1,5 +1,5 @@
-import type { Announcement } from '../../members/announcement.ts';
-import type { LogRank } from '../../members/recovery-plan.ts';
+import type { Announcement } from '../../cluster/gossip/announcement.ts';
+import type { LogRank } from '../../cluster/recovery/recovery-plan.ts';
 
 /*
  * Two rules for whether a follower fails over without an operator: the follower's own decision, and the leader's

@@ -58,11 +58,11 @@ export class DiskCheck {
    * Writes the marker file if the node has to start without a comparison.
    */
   async awaitComparison(isStandby: () => boolean): Promise<void> {
-    const { group, localNode, chain, uploader, tasks, changes } = this.#context;
+    const { replica, localNode, chain, uploader, tasks, changes } = this.#context;
     const { dataDir } = localNode.openLog;
-    const isSoleVoter = (): boolean => group.log.status().confState.voters.every((id) => id === group.log.id);
+    const isSoleVoter = (): boolean => replica.log.status().confState.voters.every((id) => id === replica.log.id);
     const isComparisonPending = (): boolean =>
-      chain.head !== undefined && uploader.head?.term !== group.log.leaderTerm && tasks.errors.size === 0;
+      chain.head !== undefined && uploader.head?.term !== replica.log.leaderTerm && tasks.errors.size === 0;
     await changes.until(
       () => isStandby() || !isSoleVoter() || !isComparisonPending() || tasks.signal.aborted,
       startupCheckTimeoutMs,

@@ -1,6 +1,6 @@
 import type { Head } from '#backup';
 import { settingAdvice, settingName } from '#base';
-import type { Discovery } from '../../members/discovery.ts';
+import type { Discovery } from '../../cluster/gossip/discovery.ts';
 import { newerDiskWaitMs } from '../policy/failover-policy.ts';
 
 /*

@@ -1,13 +1,13 @@
 import type { Archive, Head } from '#backup';
 import { type Clock, type Logger, settingName } from '#base';
-import type { Group } from '../../group/group.ts';
-import { announcementOf } from '../../members/announcement.ts';
-import type { LocalNode } from '../../members/local-node.ts';
+import { announcementOf } from '../../cluster/gossip/announcement.ts';
+import type { LocalNode } from '../../cluster/local-node.ts';
+import type { Replica } from '../../replica/replica.ts';
 import type { Timing } from '../timing.ts';
 
 interface Context {
   readonly archive: Archive;
-  readonly group: Group;
+  readonly replica: Replica;
   readonly localNode: LocalNode;
   readonly timing: Timing;
   readonly clock: Clock;
@@ -65,13 +65,13 @@ export class KeyChange {
    * Finds a node without the key. This includes failed members, which may return, and nodes that may be about to join.
    */
   #describeMemberWithout(label: string): string | undefined {
-    const { group, localNode } = this.#context;
+    const { replica, localNode } = this.#context;
     const announcements = localNode.announcements();
     const alive = localNode.serf.members().filter(({ status }) => status === 'alive');
-    const ids = [...group.log.otherMemberIds(), ...alive.flatMap((member) => announcementOf(member).raftId ?? [])];
+    const ids = [...replica.log.otherMemberIds(), ...alive.flatMap((member) => announcementOf(member).raftId ?? [])];
     const id = ids.find(
-      (candidate) => candidate !== group.log.id && !announcements.get(candidate)?.backupKeys?.includes(label),
+      (candidate) => candidate !== replica.log.id && !announcements.get(candidate)?.backupKeys?.includes(label),
     );
-    return id === undefined ? undefined : `node ${group.nameOf(id) ?? id}`;
+    return id === undefined ? undefined : `node ${replica.nameOf(id) ?? id}`;
   }
 }

@@ -1,0 +1,13 @@
+import type { Clock, Logger } from '#base';
+import type { LocalNode } from '../../cluster/local-node.ts';
+import type { Replica } from '../../replica/replica.ts';
+import type { ResolvedOptions } from '../settings/options.ts';
+
+/** The node's components that capacity management uses. */
+export interface CapacityContext {
+  readonly settings: ResolvedOptions;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly replica: Replica;
+  readonly localNode: LocalNode;
+}

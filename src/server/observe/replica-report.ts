@@ -1,0 +1,73 @@
+import type { RaftStatus } from '#raft';
+import { canBeFull } from '#store';
+import type { LocalNode } from '../cluster/local-node.ts';
+import type { ResolvedOptions } from '../config/settings/options.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { RequestMetrics } from './metrics-requests.ts';
+import type { NodeReport } from './node-report.ts';
+import type { OverviewRecovery } from './overview.ts';
+import type { ServerStatus } from './status.ts';
+
+/** Summarizes the cluster's health. Returns undefined until this node knows the voters. */
+function faultToleranceOf(replica: Replica, status: RaftStatus): ServerStatus['faultTolerance'] {
+  if (status.confState.voters.length === 0) return undefined;
+  const { toleratedFailures, warnings, outage, isOutOfSpace } = replica.health.assessment;
+  return {
+    toleratedFailures,
+    lostNodes: replica.lostNodes.list(),
+    ...(warnings.length > 0 && { warnings }),
+    ...(outage !== undefined && { outage }),
+    ...(isOutOfSpace && { isOutOfSpace }),
+  };
+}
+
+/** Describes for the web UI how this node reacts to a lost majority (`cluster/recovery/recovery.ts`), and when it last did. */
+export function recoveryOf(
+  { stateMachine: { eviction, lastRenewal }, quorum }: Replica,
+  { inMemory, backup, lostMajority }: Pick<ResolvedOptions, 'inMemory' | 'backup' | 'lostMajority'>,
+  { writeLosses }: Pick<RequestMetrics, 'writeLosses'>,
+): OverviewRecovery {
+  const renewal = (keepsKeys: boolean) => (keepsKeys ? 'keep-keys' : 'reset');
+  const waits = !inMemory || lostMajority !== 'renew';
+  const action = waits ? 'wait' : backup ? 'restore-backup' : renewal(eviction === 'none');
+  const last: OverviewRecovery['last'] =
+    writeLosses.count > 0
+      ? { action: 'restore-backup', atMs: writeLosses.lastAtMs }
+      : lastRenewal && { action: renewal(lastRenewal.keptKeys), atMs: lastRenewal.atMs };
+  return { action, isInMemory: inMemory, fault: quorum.fault, last };
+}
+
+/** Builds a cluster member's report on its own state. */
+export function reportOf(replica: Replica, { log, rpcAddr, serf }: LocalNode): NodeReport {
+  const { stateMachine } = replica;
+  const status = replica.status();
+  const nameOf = (id: number): string | undefined => stateMachine.directory.get(id)?.name;
+  return {
+    raftId: log?.raftId ?? 0,
+    rpcAddr,
+    cluster: log?.cluster,
+    role: status?.role ?? 'starting',
+    leader: nameOf(status?.leader ?? 0),
+    entries: stateMachine.keyCount,
+    stateHash: stateMachine.stateHash(),
+    servers: status ? replica.requests.knownServers() : [],
+    raft: status && { stats: replica.log.node.stats(), status },
+    nameOf,
+    serf: () => serf.stats(),
+    store: stateMachine.store.stats(),
+    unevictableBytes: canBeFull(stateMachine.eviction) ? stateMachine.store.keptBytes() : 0,
+    failedMembers: () => {
+      const alive = replica.membership.observeGossip().filter((member) => member.status === 'alive');
+      const { voters = [], learners = [] } = status?.confState ?? {};
+      return [...voters, ...learners].filter((id) => !alive.some(({ name }) => name === replica.nameOf(id)));
+    },
+    faultTolerance: () => status && faultToleranceOf(replica, status),
+    assessment: () => status && replica.health.assessment,
+    lostNodes: () => replica.lostNodes.list(),
+    abandonedWrites: replica.abandonedWrites.count,
+    sessions: stateMachine.sessionCount,
+    revision: stateMachine.revision,
+    stampMs: stateMachine.stampMs,
+    gossip: () => new Map(replica.membership.observeGossip().map((member) => [member.name, member])),
+  };
+}
