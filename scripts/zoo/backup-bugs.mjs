@@ -42,7 +42,7 @@ export const backupBugs = [
     episode: 'deployment',
     story: 'the writer takes writes until its successor shuts it out',
     file: 'server/cluster/bootstrap/cluster-action.ts',
-    edits: [["backup.isRequested ? 'transfer-leadership' : 'continue'", "'continue'"]],
+    edits: [["backup.isRequested ? 'hand-over' : 'continue'", "'continue'"]],
   },
   {
     name: 'never-fails-over',

@@ -37,14 +37,14 @@ async function listen(accept: (socket: Socket) => void, sockets: Set<Socket> = n
 /** A fast path alone. The test answers its exchanges, and records the connections that leave it. */
 async function start() {
   const exchanges: { exchange: HttpExchange; done: () => void }[] = [];
-  const handedOver: Buffer[] = [];
+  const transferred: Buffer[] = [];
   const cutOff: Socket[] = [];
   const fastPath = new HttpFastPath({
     resources: new ClientResources(),
     idleMs: 60_000,
     serve: (exchange) => new Promise((resolve) => exchanges.push({ exchange, done: resolve })),
     transferSocket: (socket) =>
-      handedOver.push((socket.read(socket.readableLength) as Buffer | null) ?? Buffer.alloc(0)),
+      transferred.push((socket.read(socket.readableLength) as Buffer | null) ?? Buffer.alloc(0)),
     rejectTruncated: (socket) => {
       cutOff.push(socket);
       socket.destroy();
@@ -60,14 +60,14 @@ async function start() {
   socket.on('data', (chunk: Buffer) => {
     text += chunk.toString('latin1');
   });
-  return { exchanges, handedOver, cutOff, socket, sockets, said: () => text, fastPath };
+  return { exchanges, transferred, cutOff, socket, sockets, said: () => text, fastPath };
 }
 
 const get = 'GET /k HTTP/1.1\r\nHost: h\r\n\r\n';
 const post = 'POST /k HTTP/1.1\r\nHost: h\r\nContent-Length: 4\r\n\r\nbody';
 
 test('the fast path answers requests one after the other, however their bytes are divided', async () => {
-  const { exchanges, handedOver, socket, said } = await start();
+  const { exchanges, transferred, socket, said } = await start();
   for (let cut = 1; cut < post.length; cut += 7) {
     socket.write(post.slice(0, cut));
     await turn(1);
@@ -83,23 +83,23 @@ test('the fast path answers requests one after the other, however their bytes ar
     said(),
     /^HTTP\/1\.1 200 OK\r\netag: "1"\r\ncontent-length: 2\r\ndate: \w{3}, \d\d \w{3} \d{4} \d\d:\d\d:\d\d GMT\r\n/,
   );
-  assert.equal(handedOver.length, 0);
+  assert.equal(transferred.length, 0);
 });
 
 test('a connection leaves the fast path with all its bytes if it sends several long reads, a rare request or a large body', async () => {
   const rare = 'POST /k HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n';
   const large = 'POST /k HTTP/1.1\r\nHost: h\r\nContent-Length: 1001\r\n\r\nthe first of it';
   for (const bytes of [get + get, rare, large]) {
-    const { handedOver, exchanges, socket } = await start();
+    const { transferred, exchanges, socket } = await start();
     socket.write(bytes);
-    await until('it leaves', () => handedOver.length === 1);
-    assert.equal(String(handedOver[0]), bytes);
+    await until('it leaves', () => transferred.length === 1);
+    assert.equal(String(transferred[0]), bytes);
     assert.equal(exchanges.length, 0);
   }
 });
 
 test('bytes that arrive while a request is answered wait for the answer', async () => {
-  const { handedOver, exchanges, socket, said } = await start();
+  const { transferred, exchanges, socket, said } = await start();
   socket.write(get);
   await until('the request comes', () => exchanges.length === 1);
   socket.write(post);
@@ -110,27 +110,27 @@ test('bytes that arrive while a request is answered wait for the answer', async 
   await until('the next one comes', () => exchanges.length === 2);
   assert.equal(exchanges[1]!.exchange.method, 'POST');
   assert.equal(String(await exchanges[1]!.exchange.readBody(1_000)), 'body');
-  assert.equal(handedOver.length, 0);
+  assert.equal(transferred.length, 0);
   await until('the answer comes first', () => said().startsWith('HTTP/1.1 404 Not Found'));
 });
 
 test('an incomplete request leaves the fast path after a time; it is refused if the client ends the connection', async () => {
-  const { handedOver, socket } = await start();
+  const { transferred, socket } = await start();
   socket.write(post.slice(0, 30));
-  await until('it leaves', () => handedOver.length === 1);
-  assert.equal(String(handedOver[0]), post.slice(0, 30));
+  await until('it leaves', () => transferred.length === 1);
+  assert.equal(String(transferred[0]), post.slice(0, 30));
   const other = await start();
   other.socket.end(post.slice(0, 30));
   await until('it is cut off', () => other.cutOff.length === 1);
 });
 
 test('only a limited number of incomplete requests wait in the fast path', async () => {
-  const { handedOver, socket, fastPath } = await start();
+  const { transferred, socket, fastPath } = await start();
   for (let i = 0; i < 256; i++)
     fastPath.waiting.set({ transferSocket: () => undefined } as never, Number.POSITIVE_INFINITY);
   socket.write(post.slice(0, 30));
-  await until('it leaves at once', () => handedOver.length === 1);
-  assert.equal(String(handedOver[0]), post.slice(0, 30));
+  await until('it leaves at once', () => transferred.length === 1);
+  assert.equal(String(transferred[0]), post.slice(0, 30));
 });
 
 test('a client that ends its side gets its answer first; without a request, its connection is closed', async () => {

@@ -328,7 +328,7 @@ export class FailoverController {
       this.enterStandbyIfReplaced();
       return;
     }
-    if (kind === 'transfer-leadership') return isActiveLeader ? this.#handover.release() : undefined;
+    if (kind === 'hand-over') return isActiveLeader ? this.#handover.release() : undefined;
     // Upload even without a leader, because a new instance may replace a cluster that is waiting for its majority.
     if (kind === 'continue' && this.view().hasLostLeader) await this.#uploadCommitted();
     if (kind === 'continue' || kind === 'refuse') return this.#keepServing(isActiveLeader);

@@ -85,7 +85,7 @@ test('a failover needs an unresponsive writer of the own cluster, and that no vo
 
 test('a cluster never gives its data up for the backup of strangers', () => {
   assertOnly('enter-standby', (_, one) => one.hasWritten || one.last?.cluster !== younger);
-  assertOnly('transfer-leadership', (_, one) => one.isLeader && one.isRequested && one.last?.cluster !== younger);
+  assertOnly('hand-over', (_, one) => one.isLeader && one.isRequested && one.last?.cluster !== younger);
 });
 
 test('a replaced member enters standby and the standby of an unresponsive writer is promoted, whatever else they see', () => {

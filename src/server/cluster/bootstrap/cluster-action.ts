@@ -72,7 +72,7 @@ export type ClusterAction =
   /** Refuse to start, or report an error if already running, because the backup belongs to an unrelated cluster. */
   | { readonly kind: 'refuse' }
   /** Reject further writes, upload the remaining writes, and release the backup. */
-  | { readonly kind: 'transfer-leadership' }
+  | { readonly kind: 'hand-over' }
   /** Ask the writer for a release, and bootstrap a new cluster from the backup. */
   | { readonly kind: 'request-handover' }
   | { readonly kind: 'enter-standby' }
@@ -131,7 +131,7 @@ function memberAction(cluster: string, backup: BackupView): ClusterAction {
   const { last } = backup;
   if (last && last.cluster !== cluster) return { kind: backup.hasWritten ? 'enter-standby' : 'refuse' };
   if (backup.hasDiverged || backup.hasNewerFormat) return { kind: 'enter-standby' };
-  if (backup.isLeader) return { kind: backup.isRequested ? 'transfer-leadership' : 'continue' };
+  if (backup.isLeader) return { kind: backup.isRequested ? 'hand-over' : 'continue' };
   if (!backup.hasLostLeader) return { kind: 'continue' };
   if (backup.isSeparate) return { kind: 'continue' };
   // After a release, no lost voter has a write that the backup lacks.

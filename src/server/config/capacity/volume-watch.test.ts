@@ -21,7 +21,7 @@ async function poll(usableMib: number, peerMib?: number, isCaughtUp = true) {
     logger: { ...silentLogger, warn: (_: object, message: string) => lines.push(message) },
     localNode: { announce: () => {}, announcements: () => new Map([2, 3].map((id) => [id, { diskMib: peerMib }])) },
     replica: {
-      requests: {},
+      serving: {},
       stateMachine: { store, eviction: 'none' },
       volume: { update: (bytes: number) => (limits.data = bytes), refusals: 0 },
       log: {
