@@ -72,12 +72,12 @@ export interface MembershipView {
   readonly removeFailedAfterMs: number;
 }
 
-/** One change to the Raft configuration. `update` stores a member's new address, and `why` is the reason to log. */
+/** One change to the Raft configuration. `update` stores a member's new address. The log shows `type` and `why`. */
 export type MembershipChange =
   | { readonly type: 'add-learner'; readonly id: number; readonly identity: Identity }
   | { readonly type: 'promote'; readonly id: number }
   | { readonly type: 'demote'; readonly id: number; readonly why: string }
   /** Transfers the leadership to this voter. */
-  | { readonly type: 'transfer-leadership'; readonly id: number }
+  | { readonly type: 'hand-over'; readonly id: number }
   | { readonly type: 'update'; readonly id: number; readonly identity: Identity }
   | { readonly type: 'remove'; readonly id: number; readonly why: string };

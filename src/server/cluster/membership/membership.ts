@@ -436,7 +436,7 @@ export class Membership {
     assert(change.type !== 'add-learner' || !voters.includes(change.id), 'cannot add a member that is already a voter');
     const removesVote = change.type === 'demote' || change.type === 'remove';
     assert(!removesVote || voters.some((id) => id !== change.id), 'cannot demote or remove the last voter');
-    if (change.type === 'transfer-leadership') return log.transferLeadership(change.id, 'membership');
+    if (change.type === 'hand-over') return log.transferLeadership(change.id, 'membership');
     if (change.type === 'promote' || change.type === 'demote' || change.type === 'remove') {
       await log.changeMember({ type: change.type, id: change.id });
       return;

@@ -122,7 +122,7 @@ test('a node with --voter=false hands over and loses its vote as soon as another
   assert.equal(next({ voters: 'a-' }), undefined);
   assert.equal(next({ voters: 'a-', learners: 'a-' }), undefined, 'the founder votes until another one can');
   assert.equal(next({ voters: 'a-', learners: 'a' }), 'promote 2');
-  assert.equal(next({ voters: 'a- a' }), 'transfer-leadership 2');
+  assert.equal(next({ voters: 'a- a' }), 'hand-over 2');
   assert.equal(next({ voters: 'a- a', unchangedMs: 0 }), undefined, 'the other one may be leaving');
   assert.equal(next({ voters: 'a- a', self: 2 }), 'demote 1');
   assert.equal(next({ voters: 'a- a!' }), undefined);

@@ -85,7 +85,7 @@ export function ensureVoters(view: MembershipView): MembershipChange | undefined
   const ineligibleVoters = confState.voters.filter((id) => !mayVote(view, id));
   const successor = eligibleVoters.find((id) => id !== selfId && view.active.has(id) && caughtUp.has(id));
   if (ineligibleVoters.includes(selfId) && successor !== undefined)
-    return view.unchangedMs < transferAfterMs ? undefined : { type: 'transfer-leadership', id: successor };
+    return view.unchangedMs < transferAfterMs ? undefined : { type: 'hand-over', id: successor };
   // `replaceLeavingVoter` handles departing voters.
   const stayingVoters = ineligibleVoters.filter((id) => id !== selfId && !view.leaving.has(id));
   const demotedId = stayingVoters.find((id) => eligibleVoters.length > 0 && keepsQuorum(view, id));
