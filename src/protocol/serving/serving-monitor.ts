@@ -107,6 +107,11 @@ export class ServingMonitor {
     return servingRules[this.state];
   }
 
+  /** Whether the node has stopped applying writes in time. Unlike the state `stuck`, also while it is fenced or stopped. */
+  get isStuck(): boolean {
+    return this.#facts.whyStuck?.() !== undefined;
+  }
+
   /** Why the state is `fenced`. Undefined in the other states. */
   get whyFenced(): string | undefined {
     return this.#facts.availability.reason;

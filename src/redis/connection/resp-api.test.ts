@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { mock, test } from 'node:test';
 import { SeededRandom, utf8 } from '#base';
+import { ServingMonitor } from '#protocol/commands';
 import { turn } from '#testing';
 import { HandNode, type HandSocket, handSocket } from '../test/hand-node.ts';
 import type { RespApi } from './resp-api.ts';
@@ -127,4 +128,58 @@ test('a pipeline stores each value once, wherever its connection moves to the ne
       );
     }
   }
+});
+
+/** A node that has not caught up yet. */
+function loadingNode() {
+  const node = new HandNode();
+  const facts = { isCaughtUp: false, whyStuck: undefined as string | undefined };
+  const sources = { isCaughtUp: () => facts.isCaughtUp, whyStuck: () => facts.whyStuck };
+  const serving = new ServingMonitor({ clock: node.clock, ...sources });
+  return { node, facts, serving, api: node.openApi({ serving }) };
+}
+
+const fenced = { kind: 'unavailable', reason: 'another cluster serves' } as const;
+
+test('other threads answer commands only while the main thread would run them', () => {
+  const { facts, serving, api } = loadingNode();
+  let isRequired: boolean | undefined;
+  api.onMainThreadRequired = (isOn) => (isRequired = isOn);
+  assert.equal(isRequired, true);
+  facts.isCaughtUp = true;
+  serving.checkReady();
+  assert.equal(isRequired, false);
+  for (const availability of [{ kind: 'electing' }, { ...fenced, kind: 'failing-over' }, fenced] as const) {
+    serving.setAvailability(availability);
+    assert.equal(isRequired, true, availability.kind);
+    serving.setAvailability({ kind: 'normal' });
+    assert.equal(isRequired, false);
+  }
+});
+
+test('the fast path for GET reads neither a loading nor a fenced node', async () => {
+  const { node, facts, serving, api } = loadingNode();
+  const view = mock.fn((key: Uint8Array) => node.machine.store.view(key));
+  Object.assign(api.shared.server.cache, { views: () => view });
+  Object.assign(api.shared.server.accounting, { countGets() {} });
+  const get = async (): Promise<string> => outcome(await connect(api, '*2\r\n$3\r\nGET\r\n$1\r\na'));
+  assert.equal(await get(), '-LOADING');
+  facts.isCaughtUp = true;
+  assert.equal(await get(), '$-1');
+  serving.setAvailability(fenced);
+  assert.equal(await get(), '-LOADING');
+  assert.equal(view.mock.callCount(), 1);
+});
+
+test('a subscription does not wait for the messages of a stuck node that is also fenced', async () => {
+  const { node, facts, serving, api } = loadingNode();
+  const { publisher } = api.shared.server;
+  publisher.deliver({ kind: 'channel', revision: Number.POSITIVE_INFINITY, channel: utf8('c'), payload: utf8('m') });
+  publisher.roundTrip = async () => {};
+  const drained = publisher.barrier().then(() => 'drained');
+  await turn();
+  facts.whyStuck = 'its disk is full';
+  serving.setAvailability(fenced);
+  node.clock.pass(10);
+  assert.equal(await Promise.race([drained, turn()]), 'drained');
 });

@@ -87,7 +87,7 @@ export function createRespServer(options: RespApiOptions, clients: ReadonlyMap<n
   const order = new MessageOrder(cache, clock, {
     maxBytes: 2 * (stream?.backlogBytes ?? Number.POSITIVE_INFINITY),
     onDropped: onGap,
-    isStuck: () => serving.state === 'stuck',
+    isStuck: () => serving.isStuck,
   });
   const tracking = new Tracking(clients, order);
   const server: RespServer = {
