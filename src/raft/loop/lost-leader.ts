@@ -11,6 +11,8 @@ export class LostLeader {
   readonly #core: RawNode;
   readonly #options: Pick<ResolvedOptions<unknown>, 'storage' | 'transport'>;
   #id: NodeId = noNode;
+  /** The term of the lost leader. */
+  #term = 0;
   /** Number of ticks since the vote promise to the lost leader expired. */
   #ticks = 0;
 
@@ -28,6 +30,7 @@ export class LostLeader {
     // Every message to a lost leader fails. Do not restart the succession order on each failure.
     if (this.#id === this.#core.leader) return false;
     this.#id = this.#core.leader;
+    this.#term = this.#core.term;
     this.#ticks = 0;
     return true;
   }
@@ -52,13 +55,25 @@ export class LostLeader {
       for (const voter of voters) if (voter !== core.id && voter !== this.#id) transport.send(voter, []);
       return false;
     }
+    // A new term means that an election is running. Further turns would interrupt it if a link or disk is slow.
+    if (core.term !== this.#term) {
+      if (this.#mustResolveSplit(voters)) core.campaign();
+      return false;
+    }
     const action = successionTurn({ id: core.id, lost: this.#id, voters }, this.#ticks++);
-    // A candidate waits for its votes, unless the vote is split so that it cannot win without the lost leader.
-    const { rejectedVotes } = core;
-    const isSplit = rejectedVotes > 0 && voters.length - 1 - rejectedVotes <= voters.length / 2;
-    const mayWin = core.role === Role.candidate && !isSplit;
     // A node with a full disk lets the others try first, as after any election timeout.
-    if (action === 'stand' && !mayWin && !storage.isFull) core.campaign();
+    if (action === 'stand' && !storage.isFull) core.campaign();
     return action !== 'over';
+  }
+
+  /**
+   * Whether this candidate cannot win without the lost leader, and should campaign again. Only the first successor
+   * does, because two would split the vote again.
+   */
+  #mustResolveSplit(voters: readonly NodeId[]): boolean {
+    const { id, role, rejectedVotes } = this.#core;
+    const isFirst = voters.every((voter) => voter >= id || voter === this.#id);
+    const isSplit = rejectedVotes > 0 && voters.length - 1 - rejectedVotes <= voters.length / 2;
+    return role === Role.candidate && isFirst && isSplit;
   }
 }
