@@ -34,7 +34,7 @@ export class CallQueue {
   /** Starts the call now or later. Afterwards, call `finish` if it has started, and otherwise `cancel`. */
   add(call: QueuedCall): void {
     call.sinceMs = this.#clock.monotonicMs();
-    if (this.#waiting.size === 0 && this.#runningWeight < this.#window.size) return this.#start(call);
+    if (this.#waiting.size === 0 && this.#window.allows(this.#runningWeight)) return this.#start(call);
     this.#waiting.add(call);
     this.#startWaiting();
   }
@@ -57,11 +57,11 @@ export class CallQueue {
 
   #startWaiting(): void {
     // A call can finish while it starts.
-    if (this.#isStarting || this.#runningWeight >= this.#window.size) return;
+    if (this.#isStarting || !this.#window.allows(this.#runningWeight)) return;
     this.#isStarting = true;
     const nowMs = this.#clock.monotonicMs();
     for (const call of this.#waiting) {
-      if (this.#runningWeight >= this.#window.size) break;
+      if (!this.#window.allows(this.#runningWeight)) break;
       this.#waiting.delete(call);
       // The latency is only an estimate, so a call that has more than half of its time left always runs.
       if (call.deadlineMs - nowMs < Math.min(2 * this.#window.latencyMs, nowMs - call.sinceMs)) continue;

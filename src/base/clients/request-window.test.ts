@@ -31,7 +31,7 @@ function makeNode() {
       if (nowMs >= endMs) return { latencyMs, depth };
     }
   };
-  return { window, run };
+  return { window, run, pass: (ms: number) => (nowMs += ms) };
 }
 
 test('a saturated node brings its latency to about half a second', () => {
@@ -71,4 +71,13 @@ test('the limit ends soon after the overload', () => {
   const { run } = makeNode();
   run(saturated, 30_000);
   assert.equal(run({ ...saturated, rate: 100_000 }, 600).depth, 256);
+});
+
+test('the limit ends if only requests that are not measured follow the overload', () => {
+  const { window, run, pass } = makeNode();
+  run(saturated, 30_000);
+  pass(9_000);
+  assert.equal(window.allows(100), false);
+  pass(1_000);
+  assert.equal(window.allows(100), true);
 });

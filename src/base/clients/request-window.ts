@@ -14,6 +14,8 @@ const minTotal = 64;
 const minSize = 2;
 /** A larger window is removed. */
 const maxSize = 4_096;
+/** A window without measurements for this long is removed. Local reads and an engine's commands are not measured. */
+const maxAgeMs = 10_000;
 
 /** Returns a function that reports the utilization of the event loop since its previous call, from 0 to 1. */
 function utilizationMeter(): () => number {
@@ -49,6 +51,14 @@ export class RequestWindow {
     this.#clock = clock;
     this.#utilization = utilization;
     this.#intervalStartMs = clock.monotonicMs();
+  }
+
+  /** Whether a connection that has `running` requests may start another. */
+  allows(running: number): boolean {
+    if (running < this.size) return true;
+    if (this.#clock.monotonicMs() - this.#intervalStartMs < maxAgeMs) return false;
+    this.size = Number.POSITIVE_INFINITY;
+    return true;
   }
 
   /** Records that `count` requests have finished. `running` is the number that their connection had, including them. */
