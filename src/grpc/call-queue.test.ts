@@ -9,6 +9,7 @@ function makeQueue(size: number) {
   const samples: number[][] = [];
   const window = Object.assign(new RequestWindow(clock), {
     size,
+    latencyMs: 500,
     record: (startedAtMs: number, count: number, running: number) =>
       void samples.push([clock.monotonicMs() - startedAtMs, count, running]),
   });
@@ -51,9 +52,19 @@ test('a new call does not overtake waiting calls when the window grows', () => {
   assert.deepEqual(started, ['a', 'b', 'c']);
 });
 
-test('a waiting call is skipped if it would be late, but not if most of its time is left', () => {
-  const { clock, window, queue, started, add } = makeQueue(1);
+test('stalled calls delay no others on a node that was fast, but a fast interval does not release a queue', () => {
+  const { window, started, add } = makeQueue(1);
+  window.latencyMs = 50;
+  for (const name of ['write', 'health check']) add(name);
   window.latencyMs = 500;
+  add('first waiting');
+  window.latencyMs = 50;
+  add('second waiting');
+  assert.deepEqual(started, ['write', 'health check']);
+});
+
+test('a waiting call is skipped if it would be late, but not if most of its time is left', () => {
+  const { clock, queue, started, add } = makeQueue(1);
   const first = add('first');
   add('late', { timeoutMs: 2_900, isSync: true });
   add('in time', { timeoutMs: 3_100, isSync: true });

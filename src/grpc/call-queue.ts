@@ -34,7 +34,9 @@ export class CallQueue {
   /** Starts the call now or later. Afterwards, call `finish` if it has started, and otherwise `cancel`. */
   add(call: QueuedCall): void {
     call.sinceMs = this.#clock.monotonicMs();
-    if (this.#waiting.size === 0 && this.#window.allows(this.#runningWeight)) return this.#start(call);
+    // Only a slow node begins to queue. Otherwise, writes that wait for a leader would delay reads and health checks.
+    const mayStart = !this.#window.isSlow || this.#window.allows(this.#runningWeight);
+    if (this.#waiting.size === 0 && mayStart) return this.#start(call);
     this.#waiting.add(call);
     this.#startWaiting();
   }

@@ -3,6 +3,8 @@ import type { Clock } from '../time/clock.ts';
 
 /** How long a running request may take on average. The manual's client timeouts are three times as long. */
 const targetMs = 500;
+/** Requests on a healthy node take less time than this. */
+const slowMs = 100;
 /** The window is adjusted at most this often. */
 const intervalMs = 250;
 /** Below this utilization of the event loop, requests are slow for another reason, such as a disk or an election. */
@@ -51,6 +53,11 @@ export class RequestWindow {
     this.#clock = clock;
     this.#utilization = utilization;
     this.#intervalStartMs = clock.monotonicMs();
+  }
+
+  /** Whether requests were slow in the last interval. */
+  get isSlow(): boolean {
+    return this.latencyMs >= slowMs;
   }
 
   /** Whether a connection that has `running` requests may start another. */
