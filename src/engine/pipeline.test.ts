@@ -93,6 +93,17 @@ test('a command that a demoted primary has run behind a rejected write has only 
   assert.deepEqual(sent().match(/\b(w\d|script)\b/g), ['w1', 'w2', 'script', 'w2', 'script']);
 });
 
+test('after READONLY, a write that ran on another connection is not repeated', async (t) => {
+  const { engine, server, pipeline, send, sent } = await setUp(t, { isCluster: false });
+  const rejections = new Set(['w1']);
+  const demoted = new EngineError("READONLY You can't write against a replica");
+  server.intercept = (line) => (rejections.delete(line) ? demoted : undefined);
+  const rejected = send('w1 a');
+  const other = pipeline.send({ keys: [], commands: [['w2']], isRead: false, lane: { database: 1, version: 2 } });
+  const [result] = await engine.settle(Promise.all([rejected, other]));
+  assert.deepEqual([result, sent().match(/\bw\d\b/g)], ['no-leader', ['w1', 'w2']]);
+});
+
 test('while a slot migrates, the remaining requests go one at a time, so that none is overtaken', async (t) => {
   const { engine, server, send } = await setUp(t);
   const rejections = ['w1', 'w2', 'w3', 'w2'];

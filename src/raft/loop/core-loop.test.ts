@@ -235,6 +235,16 @@ test('a follower that was paused does not count the pause as silence of its lead
   assert.equal(await ticksUntilItStands((_loop, clock) => clock.pass(60_000)), 22);
 });
 
+test('a message from the leader restarts the count of its silence, also before a pause', async () => {
+  const hearsLateAndPauses = (loop: CoreLoop, clock: HandClock) => {
+    clock.pass(1_000);
+    loop.tick(20);
+    loop.receive(1, [makeMessage(MessageType.heartbeat, 2, { from: 1, term: 2 })]);
+    clock.pass(60_000);
+  };
+  assert.equal(await ticksUntilItStands(hearsLateAndPauses), 22);
+});
+
 test('the progress of a large frame from the leader restarts the count of its silence', async () => {
   const receives = (from: number) => (loop: CoreLoop, clock: HandClock) => {
     for (let tick = 0; tick < 20; tick++) {
