@@ -136,7 +136,9 @@ function readOnlyAfter(writes: number): FileSystem {
       const file = await nodeFileSystem.open(path, mode);
       const writeDurably = file.writeDurably.bind(file);
       const readOnly = await nodeFileSystem.open(path, 'read');
+      const close = file.close.bind(file);
       return Object.assign(file, {
+        close: () => close().finally(() => readOnly.close()),
         writeDurably: (bytes: Uint8Array, position: number) =>
           writes-- > 0 ? writeDurably(bytes, position) : readOnly.writeDurably(bytes, position),
       });

@@ -18,7 +18,7 @@ import {
   grpcGetRequest,
   grpcSetRequest,
 } from '#protocol';
-import { until } from '#testing';
+import { HandClock, until } from '#testing';
 import { FakeCache } from '../../test/fake-cache.ts';
 import { Leader } from '../../test/leader.ts';
 import { Watched } from '../../test/watched.ts';
@@ -314,7 +314,8 @@ test('a client that disconnects while its calls wait does not affect others', as
 });
 
 test('the number of concurrent calls on a connection is limited; the others wait in the client', async () => {
-  const { cache, client } = await start();
+  // Time stands still, so that a slow machine does not look like an overload.
+  const { cache, client } = await start({ clock: new HandClock() });
   // After small answers, the server allows many concurrent calls.
   for (let i = 0; i < 60; i++) await call(client, cacheService.get, grpcGetRequest('k')).catch(() => {});
   let open: () => void = () => {};
