@@ -1,5 +1,6 @@
 /** Redis collection types. `#store` implements them, and `#protocol` describes changes to them. */
 
+import type { ViewedBytes } from '../bytes/copies.ts';
 import type { Steps } from '../steps.ts';
 
 // Append only: these numbers are in the log, in snapshots and in the flags of entries.
@@ -29,6 +30,15 @@ export const noBytes: Uint8Array = new Uint8Array();
 
 export function item(member: Uint8Array, value: Uint8Array = noBytes, score = 0): Item {
   return { member, value, score };
+}
+
+/** Receives the items of a reply. `ItemPacker` implements it. */
+export interface ItemSink {
+  /** The array for the item that was added last. */
+  readonly target: ViewedBytes;
+  /** Adds an item. The caller must write its member and then its value to `target`, at the returned offset. */
+  add(memberBytes: number, valueBytes: number, score: number): number;
+  addItem(item: Item): void;
 }
 
 /**
@@ -87,6 +97,8 @@ export interface Collection {
   range(rank: number, count: number, step?: 1 | -1): Item[];
   /** Like `range`, but creates no object for each item. All `count` items must exist, and there must be at least one. */
   packedRange(rank: number, count: number, step: 1 | -1): readonly Uint8Array[];
+  /** Adds the item at `rank`, which must exist, to `packer`. */
+  packItem(rank: number, packer: ItemSink): void;
   /**
    * Returns one page of a hash, set or sorted set. Start with cursor 0, then pass each page's `next` until it is 0
    * again. An item that exists throughout the scan is returned at least once, regardless of other changes. A page has

@@ -2,7 +2,7 @@ import { headOf, lendBuffer } from '../bytes/buffer-pool.ts';
 import { unfilledBytes } from '../bytes/bytes.ts';
 import { Copies, copyBytes, type ViewedBytes, viewed } from '../bytes/copies.ts';
 import { spend } from '../clients/meter.ts';
-import { CollectionType, type Item, noBytes } from './collection.ts';
+import { CollectionType, type Item, type ItemSink, noBytes } from './collection.ts';
 
 /*
  * Writes and reads items in the encoding of `items.ts` without creating an object for each item
@@ -25,15 +25,14 @@ const scratch = viewed(new Uint8Array(32_768));
 const copies = new Copies();
 
 /** Collects small items in scratch space. Charges the running request for each chunk before allocating it. */
-export class ItemPacker {
+export class ItemPacker implements ItemSink {
   #type: CollectionType = CollectionType.list;
   #chunks: Uint8Array[] = [];
   #scratchBytes = 0;
-  /** The array for the item that was added last. */
   target: ViewedBytes = scratch;
 
   /** Returns the items that `addItems` adds. */
-  pack(type: CollectionType, addItems: (packer: ItemPacker) => void): ItemChunks {
+  pack(type: CollectionType, addItems: (packer: ItemSink) => void): ItemChunks {
     this.#type = type;
     try {
       addItems(this);
@@ -46,7 +45,6 @@ export class ItemPacker {
     }
   }
 
-  /** Adds an item. The caller must write its member and then its value to `target`, at the returned offset. */
   add(memberBytes: number, valueBytes: number, score: number): number {
     const type = this.#type;
     const hasMember = type !== CollectionType.list;
@@ -59,6 +57,12 @@ export class ItemPacker {
     if (hasValue) at = writeVarint(bytes, at, valueBytes);
     if (hasScore) view.setFloat64(at + memberBytes, score);
     return at;
+  }
+
+  addItem({ member, value, score }: Item): void {
+    const at = this.add(member.length, value.length, score);
+    copyBytes(member, 0, this.target.bytes, at, member.length);
+    copyBytes(value, 0, this.target.bytes, at + member.length, value.length);
   }
 
   /** Sets `target` to an array with room for `bytes`, and returns the offset. */
@@ -99,11 +103,7 @@ export const itemPacker: ItemPacker = new ItemPacker();
 
 export function packItems(items: readonly Item[], type: CollectionType): ItemChunks {
   return itemPacker.pack(type, (packer) => {
-    for (const { member, value, score } of items) {
-      const at = packer.add(member.length, value.length, score);
-      copyBytes(member, 0, packer.target.bytes, at, member.length);
-      copyBytes(value, 0, packer.target.bytes, at + member.length, value.length);
-    }
+    for (const item of items) packer.addItem(item);
   });
 }
 

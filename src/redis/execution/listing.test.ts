@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CollectionType, item, type KeptCollection, utf8 } from '#base';
+import { CollectionType, item, type KeptCollection, times, utf8 } from '#base';
 import { encodeRespReply, type RespVersion } from '#protocol/commands';
 import { Store } from '#store';
-import { memberOnly, scoredShape } from '../command/item-replies.ts';
-import { buildListingReply, createListing, encodeInSteps, isLargeListing } from './listing.ts';
+import { memberAndScore, memberOnly, scoredShape } from '../command/item-replies.ts';
+import { buildListingReply, createListing, encodeInSteps, isLargeListing, randomListing } from './listing.ts';
 
 test('a reply that is encoded in steps has the same bytes, although the collection changes meanwhile', async () => {
   const store = new Store({ maxBytes: 10_000_000 });
@@ -59,4 +59,22 @@ test('the memory of a collection returns if the client has gone', async () => {
     gone,
   );
   assert.ok(isReleased);
+});
+
+test('random items share arrays, because a request is not charged for an object per item', () => {
+  const store = new Store({ maxBytes: 10_000_000 });
+  // The larger collection is stored in trees.
+  for (const size of [3, 3_000]) {
+    const key = utf8(`z${size}`);
+    store.edit(key, CollectionType.sortedSet, 1, (draft) => {
+      for (let i = 0; i < size; i++) draft.put(item(utf8(`m${i}`), undefined, i));
+      return true;
+    });
+    const listing = randomListing(store.get(key)!.collection, -500, 'pairs', memberAndScore);
+    const reply = buildListingReply({ ...listing, rankOf: (position) => (7 * position) % size });
+    assert.equal(reply.chunks.length, 1);
+    const ranks = times(500, (position) => (7 * position) % size);
+    const expected = ranks.flatMap((rank) => [`m${rank}`, `${rank}`]);
+    assert.deepEqual(encodeRespReply(reply, 2), encodeRespReply(expected, 2));
+  }
 });

@@ -1,4 +1,4 @@
-import { type Collection, CollectionType, flatten, type KeptCollection, spend, times } from '#base';
+import { type Collection, CollectionType, itemPacker, type KeptCollection, spend } from '#base';
 import {
   type ItemFormat,
   RespEncoded,
@@ -65,7 +65,9 @@ export function itemsOf(
 ): RespItems {
   if (!collection || count <= 0) return new RespItems(shape, format, CollectionType.list, 0, []);
   const chunks = rankOf
-    ? flatten(times(count, (i) => collection.packedRange(rankOf(from + i), 1, 1)))
+    ? itemPacker.pack(collection.type, (packer) => {
+        for (let i = 0; i < count; i++) collection.packItem(rankOf(from + i), packer);
+      })
     : collection.packedRange(at + step * from, count, step);
   return new RespItems(shape, format, collection.type, count, chunks);
 }

@@ -7,6 +7,7 @@ import {
   copyBytes,
   type Item,
   type ItemChunks,
+  type ItemSink,
   item,
   noBytes,
   type Ranks,
@@ -151,6 +152,14 @@ export class PackedItems implements Items {
       copyBytes(this.#bytes, at, packed, end - next, next - at);
     }
     return [packed];
+  }
+
+  packItem(rank: number, packer: ItemSink): void {
+    this.#selectAt(this.#offsetOfRank(rank));
+    const hasScore = this.type === CollectionType.sortedSet;
+    const valueBytes = hasScore ? 0 : this.#valueBytes;
+    const at = packer.add(this.#memberBytes, valueBytes, hasScore ? this.#selectedScore() : 0);
+    copyBytes(this.#bytes, this.#memberAt, packer.target.bytes, at, this.#memberBytes + valueBytes);
   }
 
   each(visit: (item: Item) => void): void {

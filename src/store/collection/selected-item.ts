@@ -1,4 +1,4 @@
-import { CollectionType, copyViewed, type Item, type ItemPacker, noBytes } from '#base';
+import { CollectionType, copyViewed, type Item, type ItemSink, noBytes } from '#base';
 import { allocateUnfilled, borrowScratch, copyOf, createMeteredItem } from './item-copy.ts';
 import { MAX_MEMBER_BYTES } from './member-key.ts';
 import { readScore, SCORE_REST_BYTES, scoreOf } from './score-key.ts';
@@ -29,7 +29,7 @@ export function readOrderedItem(tree: Tree, type: CollectionType): Item {
 }
 
 /** Like `readOrderedItem`, but adds the item to `packer`. */
-export function packOrderedItem(tree: Tree, type: CollectionType, packer: ItemPacker): void {
+export function packOrderedItem(tree: Tree, type: CollectionType, packer: ItemSink): void {
   const isSortedSet = type === CollectionType.sortedSet;
   const keyBytes = isSortedSet ? tree.keyBytes - SCORE_REST_BYTES : tree.keyBytes;
   // A long member is stored in front of the value.

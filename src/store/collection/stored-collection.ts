@@ -5,6 +5,7 @@ import {
   CollectionType,
   type Item,
   type ItemChunks,
+  type ItemSink,
   item,
   type KeptCollection,
   packItems,
@@ -208,6 +209,12 @@ export class StoredCollection implements CollectionDraft, KeptCollection {
     return this.#expiredFields
       ? packItems(this.range(rank, count, step), this.type)
       : this.#items.packedRange(rank, count, step);
+  }
+
+  packItem(rank: number, packer: ItemSink): void {
+    this.#checkRange(rank, 1);
+    if (this.#expiredFields) packer.addItem(this.at(rank)!);
+    else this.#items.packItem(rank, packer);
   }
 
   scan(cursor: number, count: number): { readonly items: readonly Item[]; readonly next: number } {

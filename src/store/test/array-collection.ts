@@ -5,6 +5,7 @@ import {
   compareBytes,
   equalBytes,
   type Item,
+  type ItemSink,
   item,
   type KeptCollection,
   noBytes,
@@ -70,6 +71,10 @@ export class ArrayCollection implements CollectionDraft, KeptCollection {
 
   packedRange(rank: number, count: number, step: 1 | -1): readonly Uint8Array[] {
     return packItems(this.range(rank, count, step), this.type);
+  }
+
+  packItem(rank: number, packer: ItemSink): void {
+    packer.addItem(this.at(rank)!);
   }
 
   scan(): { readonly items: readonly Item[]; readonly next: number } {
