@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CollectionType, item, type KeptCollection, times, utf8 } from '#base';
+import { CollectionType, item, type KeptCollection, times, utf8, withMeter } from '#base';
 import { encodeRespReply, type RespVersion } from '#protocol/commands';
 import { Store } from '#store';
 import { memberAndScore, memberOnly, scoredShape } from '../command/item-replies.ts';
@@ -76,5 +76,23 @@ test('random items share arrays, because a request is not charged for an object 
     const ranks = times(500, (position) => (7 * position) % size);
     const expected = ranks.flatMap((rank) => [`m${rank}`, `${rank}`]);
     assert.deepEqual(encodeRespReply(reply, 2), encodeRespReply(expected, 2));
+  }
+});
+
+test('a request is charged for the items that it copies from a small or a large collection', () => {
+  const store = new Store({ maxBytes: 10_000_000 });
+  for (const count of [3, 900]) {
+    const key = utf8(`s${count}`);
+    store.edit(key, CollectionType.set, 1, (draft) => {
+      for (let i = 0; i < count; i++) draft.put(item(utf8(`member-${i}`)));
+      return true;
+    });
+    const listing = createListing(store.get(key)!.collection, 'set', memberOnly);
+    let spentBytes = 0;
+    const spend = (bytes: number): void => {
+      spentBytes += bytes;
+    };
+    const { chunks } = withMeter({ spend }, () => buildListingReply(listing));
+    assert.equal(spentBytes, Buffer.concat(chunks).length);
   }
 });

@@ -31,7 +31,7 @@ async function assertReleased(start: (batch: unknown, sequence: number) => Promi
 }
 
 test('the observer of a finished transaction is freed without a full garbage collection', async () => {
-  const observers = new WriteObservers({ observerOf: undefined });
+  const observers = new WriteObservers({ observerOf: () => undefined });
   await assertReleased(async (batch, sequence) => {
     const stamp = { session: 1, sequence, lowestUnanswered: 0 };
     const observe = (): unknown => batch;

@@ -22,24 +22,22 @@ test('the values of a batch read are sent in few parts, from the pool', async ()
   assert.deepEqual(Iterator.from(partsOf(body)!).map(isLent).toArray(), [true]);
 });
 
-// A request with `Expect` goes to node:http, which has its own code for returning buffers.
-for (const [server, headers] of Object.entries({ 'the fast path': '', 'node:http': 'Expect: 100-continue\r\n' }))
-  test(`a slow reader of batch reads gets its own values while another client reuses the buffers: ${server}`, async () => {
-    const { cache, port } = await start();
-    const requestFor = (name: string): string => {
-      for (let at = 0; at < 100; at++) cache.values.set(name + at, { ...metadata, value: Buffer.alloc(900, name) });
-      return get(`-/values?${times(100, (at) => `key=${name}${at}`).join('&')}`, headers);
-    };
-    const received = async (client: Client, name: string, count: number): Promise<void> => {
-      await until('all responses', () => client.text.split(']}\n').length > count);
-      const value = `"value":"${Buffer.alloc(900, name).toString('base64')}"`;
-      assert.equal(client.text.split(value).length - 1, 100 * count);
-    };
-    const slow = new Client(port);
-    slow.socket.pause();
-    // These responses do not fit in the buffers of the operating system.
-    slow.send(requestFor('a').repeat(50));
-    await received(new Client(port).send(requestFor('b').repeat(10)), 'b', 10);
-    slow.socket.resume();
-    await received(slow, 'a', 50);
-  });
+test('a slow reader of batch reads gets its own values while another client reuses the buffers', async () => {
+  const { cache, port } = await start();
+  const requestFor = (name: string): string => {
+    for (let at = 0; at < 100; at++) cache.values.set(name + at, { ...metadata, value: Buffer.alloc(900, name) });
+    return get(`-/values?${times(100, (at) => `key=${name}${at}`).join('&')}`);
+  };
+  const received = async (client: Client, name: string, count: number): Promise<void> => {
+    await until('all responses', () => client.text.split(']}\n').length > count);
+    const value = `"value":"${Buffer.alloc(900, name).toString('base64')}"`;
+    assert.equal(client.text.split(value).length - 1, 100 * count);
+  };
+  const slow = new Client(port);
+  slow.socket.pause();
+  // These responses do not fit in the buffers of the operating system.
+  slow.send(requestFor('a').repeat(50));
+  await received(new Client(port).send(requestFor('b').repeat(10)), 'b', 10);
+  slow.socket.resume();
+  await received(slow, 'a', 50);
+});

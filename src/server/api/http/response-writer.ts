@@ -65,10 +65,8 @@ export class ResponseWriter {
     this.#unsentParts = partsOf(body);
     let canWriteMore: boolean;
     if (this.#unsentParts) {
-      socket.cork();
       socket.write(head, 'latin1');
       canWriteMore = this.#sendParts();
-      socket.uncork();
     } else canWriteMore = this.#sendWhole(head, body as string | Uint8Array | undefined);
     if (!canWriteMore) this.#applyBackpressure();
   }

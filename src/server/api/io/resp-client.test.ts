@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { test } from 'node:test';
-import { silentLogger } from '#base';
+import { isLent, silentLogger } from '#base';
 import { DcacheError, defaultLimits } from '#protocol';
 import { RespThread } from '#redis/thread';
 import type { StoredValue } from '#store';
@@ -86,6 +86,22 @@ test('the main thread answers when clients that do not read use the memory of th
   assert.deepEqual(relayed, [1]);
   for (const socket of stalled) socket.destroy();
   await until('the memory is free', () => resources.responses.usedBytes === 0);
+});
+
+test('an I/O thread reuses the buffer of a reply only after the socket has sent it', async () => {
+  const clock = new HandClock();
+  const { promise, resolve } = Promise.withResolvers<[Buffer, () => void]>();
+  const stream = new Duplex({ read: () => {}, write: (chunk, _encoding, done) => resolve([chunk, done]) });
+  // Only a socket of the operating system has a handle.
+  const socket = Object.assign(stream, { _handle: {} });
+  threadWith(new ClientResources({ maxBytes: 1_000_000, clock }), clock, () => {}).accept(socket as unknown as Socket);
+  await turn(2);
+  socket.push(get);
+  const [reply, done] = await promise;
+  assert.ok(isLent(reply));
+  done();
+  await until('the buffer is in the pool', () => !isLent(reply));
+  socket.destroy();
 });
 
 /** A connection whose first write is in flight on the I/O thread. */
