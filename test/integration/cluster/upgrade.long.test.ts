@@ -642,6 +642,12 @@ test('read leases stay safe with the released version as leader, follower or hol
   ];
   const modules = await Promise.all(files.map((file) => import(new URL(file, packages).href)));
   const old: NodeVersion = Object.assign({}, ...modules);
+  // The released simulator calls a node's replica its group.
+  Object.defineProperty(old.SimulatedNode.prototype, 'replica', {
+    get() {
+      return this.group;
+    },
+  });
   for (const ids of [[], [1], [2], [3], [1, 2], [2, 3]])
     for (const restartsAs of [undefined, old]) {
       const versions = Object.fromEntries(ids.map((id) => [id, old]));
