@@ -9,7 +9,7 @@ export class SpaceWait {
   readonly #context: { readonly directory: string; readonly clock: Clock; readonly logger: Logger };
   /** Ends the waits. Undefined while the log is opening or closing, when writes fail instead. */
   #controller: AbortController | undefined;
-  /** Number of writes that have failed for lack of space, and have not succeeded yet. */
+  /** Number of writes that have failed because the disk is full, and have not succeeded yet. */
   #blockedWrites = 0;
 
   constructor(context: { readonly directory: string; readonly clock: Clock; readonly logger: Logger }) {
@@ -34,7 +34,7 @@ export class SpaceWait {
     this.#controller = undefined;
   }
 
-  /** Repeats `write` for as long as it fails for lack of space. */
+  /** Repeats `write` while it fails because the disk is full. */
   async retry<T>(write: () => Promise<T>): Promise<T> {
     const { logger, directory, clock } = this.#context;
     let isBlocked = false;

@@ -64,7 +64,7 @@ export class Maintenance {
     const { chain, uploader, node, tasks, settings, clock, logger } = this.#context;
     const { head } = uploader;
     const retentionMs = settings.backupRetentionMs;
-    // Prune more often after errors, because uploads may be failing for lack of space.
+    // Prune more often after errors, because uploads may be failing because the disk is full.
     const maxIntervalMs = tasks.errors.size > 0 ? pruneAfterErrorIntervalMs : maxPruneIntervalMs;
     const intervalMs = Math.min(maxIntervalMs, retentionMs / prunesPerRetention);
     if (!head || node.leaderTerm() === undefined || clock.monotonicMs() - this.#lastPruneAtMs < intervalMs) return;

@@ -129,7 +129,7 @@ test('only a limited number of incomplete requests wait in the fast path', async
   for (let i = 0; i < 256; i++)
     fastPath.waiting.set({ transferSocket: () => undefined } as never, Number.POSITIVE_INFINITY);
   socket.write(post.slice(0, 30));
-  await until('it leaves at once', () => transferred.length === 1);
+  await until('it leaves immediately', () => transferred.length === 1);
   assert.equal(String(transferred[0]), post.slice(0, 30));
 });
 
