@@ -16,13 +16,13 @@ export interface QueuedCall extends HasDeadline {
 const weightOf = ({ requestBytes }: QueuedCall): number => 1 + Math.floor(requestBytes / bytesPerRequest);
 
 /**
- * Starts the unary calls of one connection in order, as many as the server's `RequestWindow` allows. A waiting call whose
- * deadline is too near is left to expire, because running it would delay the calls behind it until they are late too.
+ * Starts the unary calls of one connection in order, as many as the server's `RequestWindow` allows. While the oldest call
+ * is likely to miss its deadline, the newest starts first. Otherwise, every call would wait until it is too late.
  */
 export class CallQueue {
   readonly #window: RequestWindow;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
-  readonly #waiting = new Set<QueuedCall>();
+  readonly #waiting: QueuedCall[] = [];
   #runningWeight = 0;
   #isStarting = false;
 
@@ -36,20 +36,20 @@ export class CallQueue {
     call.sinceMs = this.#clock.monotonicMs();
     // Only a slow node begins to queue. Otherwise, writes that wait for a leader would delay reads and health checks.
     const mayStart = !this.#window.isSlow || this.#window.allows(this.#runningWeight);
-    if (this.#waiting.size === 0 && mayStart) return this.#start(call);
-    this.#waiting.add(call);
+    if (this.#waiting.length === 0 && mayStart) return this.#start(call);
+    this.#waiting.push(call);
     this.#startWaiting();
   }
 
   cancel(call: QueuedCall): void {
-    this.#waiting.delete(call);
+    this.#waiting.splice(this.#waiting.indexOf(call), 1);
   }
 
   finish(call: QueuedCall): void {
     const weight = weightOf(call);
     this.#window.record(call.sinceMs, weight, this.#runningWeight);
     this.#runningWeight -= weight;
-    if (this.#waiting.size > 0) this.#startWaiting();
+    if (this.#waiting.length > 0) this.#startWaiting();
   }
 
   #start(call: QueuedCall): void {
@@ -62,11 +62,11 @@ export class CallQueue {
     if (this.#isStarting || !this.#window.allows(this.#runningWeight)) return;
     this.#isStarting = true;
     const nowMs = this.#clock.monotonicMs();
-    for (const call of this.#waiting) {
-      if (!this.#window.allows(this.#runningWeight)) break;
-      this.#waiting.delete(call);
-      // The latency is only an estimate, so a call that has more than half of its time left always runs.
-      if (call.deadlineMs - nowMs < Math.min(2 * this.#window.latencyMs, nowMs - call.sinceMs)) continue;
+    while (this.#waiting.length > 0 && this.#window.allows(this.#runningWeight)) {
+      const { deadlineMs, sinceMs } = this.#waiting[0]!;
+      // The latency is only an estimate, so a call that has more than half of its time left is never late.
+      const isLate = deadlineMs - nowMs < Math.min(2 * this.#window.latencyMs, nowMs - sinceMs);
+      const call = (isLate ? this.#waiting.pop() : this.#waiting.shift())!;
       call.sinceMs = nowMs;
       this.#start(call);
     }

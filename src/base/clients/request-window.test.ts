@@ -67,6 +67,14 @@ test('a busy node is prepared for a burst that it could not serve in time', () =
   assert.ok(run(saturated, 0).latencyMs < 1_500);
 });
 
+test('the window hardly grows at the start of a spike, when many requests run and few finish', () => {
+  const { window, run, pass } = makeNode();
+  run(saturated, 30_000);
+  const { size } = window;
+  for (let i = 0; i < 3; i++) window.record(pass(300) - 700, 1, size);
+  assert.ok(window.size < 1.4 * size, `${size} became ${window.size}`);
+});
+
 test('the limit ends soon after the overload', () => {
   const { run } = makeNode();
   run(saturated, 30_000);

@@ -9,10 +9,13 @@ const slowMs = 100;
 const intervalMs = 250;
 /** Below this utilization of the event loop, requests are slow for another reason, such as a disk or an election. */
 const minUtilization = 0.25;
-/** The window then grows by this factor. It is small, because a follower is also idle while its leader is saturated. */
-const idleGrowth = 1.1;
 /** Fewer running requests on the whole node would make the batches inefficient. */
 const minTotal = 64;
+/**
+ * A window grows by this factor if the node is idle or runs too few requests. It is small, because both can mislead: a follower
+ * is idle while its leader is saturated, and few requests finish at the start of a spike.
+ */
+const cautiousGrowth = 1.1;
 const minSize = 2;
 /** A larger window is removed. */
 const maxSize = 4_096;
@@ -76,9 +79,13 @@ export class RequestWindow {
     this.#runningSum += count * running;
     if (nowMs - this.#intervalStartMs < intervalMs) return;
     this.latencyMs = this.#latencySumMs / this.#count;
-    const utilization = this.#utilization();
-    const idleSize = utilization < minUtilization ? idleGrowth * this.size : 0;
-    const size = Math.max(minSize, idleSize, this.#sizeForTarget(nowMs - this.#intervalStartMs));
+    const elapsedMs = nowMs - this.#intervalStartMs;
+    const meanRunning = this.#runningSum / this.#count;
+    const meanTotal = this.#latencySumMs / elapsedMs;
+    const isIdle = this.#utilization() < minUtilization;
+    const usefulSize = isIdle ? Number.POSITIVE_INFINITY : (meanRunning * minTotal) / meanTotal;
+    const lowestSize = Math.max(minSize, Math.min(usefulSize, cautiousGrowth * this.size));
+    const size = Math.max(lowestSize, this.#sizeForTarget(meanRunning, elapsedMs));
     this.size = size > maxSize ? Number.POSITIVE_INFINITY : size;
     this.#intervalStartMs = nowMs;
     this.#count = 0;
@@ -86,11 +93,10 @@ export class RequestWindow {
     this.#runningSum = 0;
   }
 
-  #sizeForTarget(elapsedMs: number): number {
+  #sizeForTarget(meanRunning: number, elapsedMs: number): number {
     const ratio = targetMs / this.latencyMs;
-    const meanTotal = this.#latencySumMs / elapsedMs;
-    const size = (Math.max(ratio, minTotal / meanTotal) * this.#runningSum) / this.#count;
-    if (ratio < 1) return Math.min(size, 1.5 * this.size);
+    const size = ratio * meanRunning;
+    if (ratio < 1) return Math.min(size, this.size);
     // One connection may use all that the node has completed in the target time. A larger window is untested.
     const provenSize = Math.min(this.size, (targetMs * this.#count) / elapsedMs);
     // Grow gradually near the target, because a single interval can be fast by chance.
