@@ -27,6 +27,7 @@ import { detachedAs } from './own-text.ts';
 import { References } from './references.ts';
 import { Rejection } from './rejection.ts';
 import { Shapes } from './shapes.ts';
+import { copyLatin1 } from './short-text.ts';
 import { boxedBytes, hashTableBytes, heap, latin1Bytes, smallIntegerLimit, valueBytes } from './sizes.ts';
 import { maxDepth, viewKinds } from './tag.ts';
 import { isLatin1, isVarint, magnitudeOf, taggedBytes, textBytes, varintBytes, wideTextBytes } from './writer.ts';
@@ -138,7 +139,8 @@ class CopyPass {
     const isNarrow = isLatin1(text);
     if (isNarrow) this.#count(taggedBytes(length), latin1Bytes(length));
     else this.#count(taggedBytes(wideTextBytes(text)), boxedBytes(2 * length));
-    return this.#options.isTemporary ? text : detachedAs(text, isNarrow ? 'latin1' : 'utf16le');
+    if (this.#options.isTemporary) return text;
+    return isNarrow ? copyLatin1(text) : detachedAs(text, 'utf16le');
   }
 
   #copyObject(value: object, depth: number): object {

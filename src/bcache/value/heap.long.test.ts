@@ -81,3 +81,21 @@ for (const [what, make] of Object.entries(values))
     assert.ok(used <= 1.5 * maxBytes + 300 * cache.stats().keys, `${used} bytes`);
     assert.ok(used >= maxBytes / 3, `only ${used} bytes`);
   });
+
+test('short strings that repeat share their memory, and each keeps its text', async () => {
+  const cache = await createCache({ maxBytes: '64mb' });
+  caches.push(cache);
+  // `Aa` and `BB` have the same hash.
+  const words = ['shipped', 'United States', 'Aa', 'Home and kitchen', 'BB'];
+  const expected = list(100_000, (_, index) => words[index % words.length]!);
+  const before = usedBytes();
+  for (let key = 0; key < 4; key++)
+    cache.set(
+      `${key}`,
+      expected.map((word) => Buffer.from(word).toString()),
+    );
+  // Without sharing, a cell takes about 40 bytes.
+  const bytesPerCell = (usedBytes() - before) / (4 * expected.length);
+  assert.ok(bytesPerCell < 32, `${bytesPerCell} bytes for each cell`);
+  assert.deepEqual(cache.get('3'), expected);
+});

@@ -1,3 +1,5 @@
+import { detachedAs } from './own-text.ts';
+
 /** Longer strings are rarely property names or repeated values. */
 const maxLength = 24;
 /** Recently repeated strings, indexed by hash. */
@@ -5,21 +7,38 @@ const recentStrings: string[] = new Array<string>(2048).fill('');
 /** The hash of the last text that was read for each slot. */
 const recentHashes = new Int32Array(recentStrings.length);
 
+/** Returns the slot of a text that has just repeated, or -1. */
+function repeatedSlot(hash: number): number {
+  const slot = hash & (recentStrings.length - 1);
+  if (recentHashes[slot] === hash) return slot;
+  // Most values are unique. They must not displace the property names, or outlive their first garbage collection.
+  recentHashes[slot] = hash;
+  return -1;
+}
+
 /** Reads Latin-1 text. A short string that was read repeatedly is reused, which saves a call into Node.js. */
 export function readLatin1(buffer: Buffer, start: number, end: number): string {
   const length = end - start;
   if (length > maxLength) return buffer.toString('latin1', start, end);
   let hash = length;
   for (let at = start; at < end; at++) hash = (Math.imul(hash, 31) + buffer[at]!) | 0;
-  const slot = hash & (recentStrings.length - 1);
-  // Most values are unique. They must not displace the property names, or outlive their first garbage collection.
-  if (recentHashes[slot] !== hash) {
-    recentHashes[slot] = hash;
-    return buffer.toString('latin1', start, end);
-  }
+  const slot = repeatedSlot(hash);
+  if (slot < 0) return buffer.toString('latin1', start, end);
   const cachedText = recentStrings[slot]!;
   let isSame = cachedText.length === length;
   for (let i = 0; isSame && i < length; i++) isSame = cachedText.charCodeAt(i) === buffer[start + i];
   if (!isSame) recentStrings[slot] = buffer.toString('latin1', start, end);
+  return recentStrings[slot]!;
+}
+
+/** Detaches Latin-1 text. A short string that repeats is reused, because database drivers create one for each cell. */
+export function copyLatin1(text: string): string {
+  const { length } = text;
+  if (length > maxLength) return detachedAs(text, 'latin1');
+  let hash = length;
+  for (let at = 0; at < length; at++) hash = (Math.imul(hash, 31) + text.charCodeAt(at)) | 0;
+  const slot = repeatedSlot(hash);
+  if (slot < 0) return detachedAs(text, 'latin1');
+  if (recentStrings[slot] !== text) recentStrings[slot] = detachedAs(text, 'latin1');
   return recentStrings[slot]!;
 }
