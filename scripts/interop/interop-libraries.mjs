@@ -122,7 +122,8 @@ async function checkReads(servers, afterWrite) {
 /** Returns a function for each server, which runs one of the calls of library-server.mjs. */
 async function startServers(name) {
   const bin = (program) => join(folder, 'node_modules/.bin', program);
-  if (name === 'prisma') run(bin('prisma'), ['generate'], examples);
+  // Prisma would download its program for migrations, which `generate` does not run.
+  if (name === 'prisma') run(bin('prisma'), ['generate'], examples, { PRISMA_SCHEMA_ENGINE_BINARY: '/bin/false' });
   if (name === 'nitro') run(bin('nitro'), ['build'], join(examples, 'nitro'));
   const addresses = await Array.fromAsync({ length: 3 }, async () => `127.0.0.1:${await freePort()}`);
   const servers = addresses.map(async (address) => {
