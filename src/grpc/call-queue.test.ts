@@ -44,6 +44,15 @@ test('calls beyond the window start in order when others finish, unless they wer
   assert.deepEqual(started, ['a', 'b', 'd', 'e']);
 });
 
+test('cancelling a call in the middle of the queue removes no other call', () => {
+  const { queue, started, add } = makeQueue(1);
+  const first = add('first');
+  const [, middle] = ['oldest', 'middle', 'newest'].map((name) => add(name, { isSync: true }));
+  queue.cancel(middle!);
+  queue.finish(first);
+  assert.deepEqual(started, ['first', 'oldest', 'newest']);
+});
+
 test('a new call does not overtake waiting calls when the window grows', () => {
   const { window, started, add } = makeQueue(1);
   for (const name of ['a', 'b']) add(name);

@@ -75,6 +75,20 @@ test('the window hardly grows at the start of a spike, when many requests run an
   assert.ok(window.size < 1.4 * size, `${size} became ${window.size}`);
 });
 
+test('slow requests that exceed the window, such as large batches, do not enlarge it', () => {
+  const { window, run, pass } = makeNode();
+  run(saturated, 30_000);
+  const { size } = window;
+  window.record(pass(300) - 700, 10_000, 10 * size);
+  assert.ok(window.size <= size, `${size} became ${window.size}`);
+});
+
+test('the limit ends after the overload even if the disk or link is slow', () => {
+  const { run } = makeNode();
+  run(saturated, 30_000);
+  assert.equal(run({ ...saturated, rate: 100_000, baseMs: 900, utilization: 0.05 }, 60_000).depth, 256);
+});
+
 test('the limit ends soon after the overload', () => {
   const { run } = makeNode();
   run(saturated, 30_000);
