@@ -75,7 +75,7 @@ test('stalled calls delay no others on a node that was fast, but a fast interval
 test('while the oldest call would be late, the newest starts first', () => {
   const { clock, queue, started, add } = makeQueue(1);
   const first = add('first');
-  const late = add('late', { timeoutMs: 2_900 });
+  const late = add('late', { timeoutMs: 2_400 });
   clock.pass(2_000);
   const [older, , newest] = ['older', 'newer', 'newest'].map((name) => add(name, { timeoutMs: 2_900 }));
   queue.finish(first);
@@ -85,10 +85,10 @@ test('while the oldest call would be late, the newest starts first', () => {
   assert.deepEqual(started, ['first', 'newest', 'older', 'newer']);
 });
 
-test('a call keeps its turn if it has time for two requests, or if most of its time is left', () => {
+test('a call keeps its turn if it has time for a request, or if most of its time is left', () => {
   const { clock, queue, started, add } = makeQueue(1);
   const first = add('first');
-  add('in time', { timeoutMs: 3_100, isSync: true });
+  add('in time', { timeoutMs: 2_600, isSync: true });
   clock.pass(2_000);
   add('short', { timeoutMs: 100, isSync: true });
   add('newest', { isSync: true });

@@ -65,7 +65,7 @@ export class CallQueue {
     while (this.#waiting.length > 0 && this.#window.allows(this.#runningWeight)) {
       const { deadlineMs, sinceMs } = this.#waiting[0]!;
       // The latency is only an estimate, so a call that has more than half of its time left is never late.
-      const isLate = deadlineMs - nowMs < Math.min(2 * this.#window.latencyMs, nowMs - sinceMs);
+      const isLate = deadlineMs - nowMs < Math.min(this.#window.latencyMs, nowMs - sinceMs);
       const call = (isLate ? this.#waiting.pop() : this.#waiting.shift())!;
       call.sinceMs = nowMs;
       this.#start(call);
