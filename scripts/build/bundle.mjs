@@ -122,6 +122,8 @@ const common = {
   bundle: true,
   platform: 'node',
   target: 'node26',
+  // Rspack's minifier cannot parse `using`, so an application could not bundle the package.
+  supported: { using: false },
   minifySyntax: true,
   legalComments: 'none',
   external,

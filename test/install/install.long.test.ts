@@ -254,6 +254,12 @@ test('an application can be bundled as an ES module and as CommonJS, without the
     }
 });
 
+test('no bundle has a `using` declaration, which Rspack cannot minify', async () => {
+  const lib = join(app, 'node_modules', 'dcache', 'lib');
+  for (const file of (await readdir(lib, { recursive: true })).filter((name) => /\.c?js$/.test(name)))
+    assert.equal(/\busing \w+ ?=/.exec(await readFile(join(lib, file), 'utf8'))?.[0], undefined, file);
+});
+
 test('the exports of the server behave like the originals, and load the server on first use', async () => {
   const text = (load: string, other: string): string => `
     ${load}
