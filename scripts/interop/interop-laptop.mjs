@@ -44,6 +44,7 @@ needPackagedNode();
 const files = {
   'package.json': '{ "private": true, "type": "module" }',
   ...freePortFiles,
+  'as-node-26.cjs': textOf('test/programs/laptop/as-node-26.cjs'),
   'first-example.mjs': /```js\n(.*?)```/s.exec(textOf('docs/embedded.md'))[1],
   ...Object.fromEntries(
     ['program', 'tools.test', 'systems.test', 'managers', 'managers.test', 'parts'].map((name) => [

@@ -1,4 +1,5 @@
-import { convertProcessSignalToExitCode } from 'node:util';
+// The tests for Windows run on Node.js 22. They add the function used below, which a named import would not find.
+import util from 'node:util';
 
 const signalNames = ['SIGINT', 'SIGTERM'] as const;
 type SignalName = (typeof signalNames)[number];
@@ -23,7 +24,7 @@ export class TerminationSignals {
 
   /** The received signal, with the exit code that shells use for it. Undefined if there was none. */
   get received(): { readonly name: SignalName; readonly exitCode: number } | undefined {
-    return this.#received && { name: this.#received, exitCode: convertProcessSignalToExitCode(this.#received) };
+    return this.#received && { name: this.#received, exitCode: util.convertProcessSignalToExitCode(this.#received) };
   }
 
   [Symbol.dispose](): void {
