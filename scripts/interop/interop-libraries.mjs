@@ -122,8 +122,9 @@ async function checkReads(servers, afterWrite) {
 /** Returns a function for each server, which runs one of the calls of library-server.mjs. */
 async function startServers(name) {
   const bin = (program) => join(folder, 'node_modules/.bin', program);
-  // Prisma would download its program for migrations, which `generate` does not run.
-  if (name === 'prisma') run(bin('prisma'), ['generate'], examples, { PRISMA_SCHEMA_ENGINE_BINARY: '/bin/false' });
+  // Otherwise, Prisma checks for updates, and downloads a schema engine that `generate` does not use.
+  const offline = { CHECKPOINT_DISABLE: '1', PRISMA_SCHEMA_ENGINE_BINARY: '/bin/false' };
+  if (name === 'prisma') run(bin('prisma'), ['generate'], examples, offline);
   if (name === 'nitro') run(bin('nitro'), ['build'], join(examples, 'nitro'));
   const addresses = await Array.fromAsync({ length: 3 }, async () => `127.0.0.1:${await freePort()}`);
   const servers = addresses.map(async (address) => {
