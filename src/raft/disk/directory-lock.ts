@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { closeSync, fstatSync, openSync } from 'node:fs';
-import { link, open, unlink } from 'node:fs/promises';
+import { link, unlink, writeFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { inheritOwnership } from '#base/data-directory';
 import { RaftError } from '../errors.ts';
@@ -111,8 +111,8 @@ function monitorLock(
 }
 
 async function createFile(path: string, text: string): Promise<void> {
-  await using file = await open(path, 'wx', 0o600);
-  await file.writeFile(text);
+  // Under Yarn's Plug'n'Play, `open` returns a file handle that `await using` rejects.
+  await writeFile(path, text, { flag: 'wx', mode: 0o600 });
   await inheritOwnership(path);
 }
 
