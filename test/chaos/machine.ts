@@ -9,7 +9,7 @@ forceIoThreads();
 
 const application = fileURLToPath(new URL('./application.ts', import.meta.url));
 const wallClock = new URL('./wall-clock.ts', import.meta.url).href;
-const hungDisk = fileURLToPath(new URL('./hung-disk.cjs', import.meta.url));
+const hungDisk = fileURLToPath(new URL('./hung-disk.cts', import.meta.url));
 const rpcPort = 9200;
 const serfPort = 9000;
 const applicationPort = 9300;
