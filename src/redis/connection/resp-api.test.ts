@@ -144,7 +144,9 @@ const fenced = { kind: 'unavailable', reason: 'another cluster serves' } as cons
 test('other threads answer commands only while the main thread would run them', () => {
   const { facts, serving, api } = loadingNode();
   let isRequired: boolean | undefined;
-  api.onMainThreadRequired = (isOn) => (isRequired = isOn);
+  api.onMainThreadRequired((isOn) => (isRequired = isOn));
+  // The I/O threads and an accelerated client each have a listener.
+  api.onMainThreadRequired(() => {});
   assert.equal(isRequired, true);
   facts.isCaughtUp = true;
   serving.checkReady();

@@ -218,8 +218,7 @@ export class RespApi {
   readonly #connections = new Map<RespConnection, () => Socket>();
   /** Set by `keepConnections`. `close` then hands the sockets over instead of closing them. */
   #onSocketDetached: ((socket: Socket) => void) | undefined;
-  /** Passes the current state to the `onMainThreadRequired` listener. */
-  #reportMainThreadRequired: () => void = () => {};
+  readonly #mainThreadListeners: ((isRequired: boolean) => void)[] = [];
   readonly #clock: Clock;
   readonly #stopReadinessPoll: () => void;
   readonly #stopListening: () => void;
@@ -261,17 +260,21 @@ export class RespApi {
   }
 
   /**
-   * Sets the listener that is told whether the main thread needs to see every command. That is the case during CLIENT
+   * Adds a listener that is told whether the main thread needs to see every command. That is the case during CLIENT
    * PAUSE or MONITOR, and while commands must wait or fail.
    */
-  set onMainThreadRequired(listener: (isOn: boolean) => void) {
-    const { monitors, pause, serving } = this.#server;
-    this.#reportMainThreadRequired = () =>
-      listener(pause.isOn || monitors.isOn || serving.admit('command', 'failover') !== 'run');
-    pause.onChange = this.#reportMainThreadRequired;
-    monitors.onChange = this.#reportMainThreadRequired;
+  onMainThreadRequired(listener: (isRequired: boolean) => void): void {
+    this.#mainThreadListeners.push(listener);
+    this.#server.pause.onChange = this.#reportMainThreadRequired;
+    this.#server.monitors.onChange = this.#reportMainThreadRequired;
     this.#reportMainThreadRequired();
   }
+
+  readonly #reportMainThreadRequired = (): void => {
+    const { monitors, pause, serving } = this.#server;
+    for (const listener of this.#mainThreadListeners)
+      listener(pause.isOn || monitors.isOn || serving.admit('command', 'failover') !== 'run');
+  };
 
   /** Adds command and error counts from other threads to the statistics. */
   addThreadCounts(commands: number, errors: Iterable<readonly [name: string, count: number]>): void {

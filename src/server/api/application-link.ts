@@ -40,9 +40,7 @@ export class ApplicationLink {
     // The offset between the two threads' clocks is unknown until the first message arrives.
     this.#numbers.store(SharedIndex.clockAhead, Number.POSITIVE_INFINITY);
     // While `needsAll` is set, the application must send every command to the node instead of reading locally.
-    context.resp.onMainThreadRequired = (isRequired) => {
-      this.#numbers.store(SharedIndex.needsAll, Number(isRequired));
-    };
+    context.resp.onMainThreadRequired((isRequired) => this.#numbers.store(SharedIndex.needsAll, Number(isRequired)));
     // Take over the port from any earlier link, as when a promoted standby replaces the node and its store. The old
     // store's lease has ended permanently, so the application no longer reads from it.
     const { port } = context;

@@ -57,10 +57,9 @@ export class IoThreads implements ClientPort {
     const gossipPortSlot = settings.ioThreads + 1;
     this.#state = SharedState.create(gossipPortSlot + 1);
     this.#peerMux = makePort({ ...port, ...noClients, counts: this.#state.countersFor(gossipPortSlot) });
-    if (options.resp)
-      options.resp.onMainThreadRequired = (isRequired) => {
-        this.#state.holdsCommands = isRequired;
-      };
+    options.resp?.onMainThreadRequired((isRequired) => {
+      this.#state.holdsCommands = isRequired;
+    });
   }
 
   get mainCounts(): PortOptions['counts'] {
