@@ -16,6 +16,10 @@ const uses: Readonly<Record<string, (cache: Cache<unknown>, part: string, index:
   'a filled value': (cache, part, index) => cache.getOrSet(`k${index}`, () => part),
   'an updated value': (cache, part, index) => cache.update(`k${index}`, () => part),
   'a part of a value': (cache, part, index) => cache.set(`k${index}`, { part }),
+  'a repeated short value': (cache, part, index) => {
+    const short = part.slice(0, 20);
+    return cache.set(`k${index}`, [short, short]);
+  },
   'a key': (cache, part) => cache.set(part, 1),
   'the key of a counter': (cache, part) => cache.increment(part),
   'a deleted key': (cache, part) => cache.delete(part),
@@ -33,7 +37,7 @@ const uses: Readonly<Record<string, (cache: Cache<unknown>, part: string, index:
 for (const [what, use] of Object.entries(uses))
   test(`${what} that was cut from a long text does not keep the long one in memory`, async () => {
     for (const copy of ['freeze', 'clone', 'none'] as const) {
-      if (copy === 'none' && what === 'a part of a value') continue;
+      if (copy === 'none' && ['a part of a value', 'a repeated short value'].includes(what)) continue;
       const { cache } = await local<unknown>({ copy });
       collect();
       const before = getHeapStatistics().used_heap_size;
