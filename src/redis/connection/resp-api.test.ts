@@ -145,8 +145,6 @@ test('other threads answer commands only while the main thread would run them', 
   const { facts, serving, api } = loadingNode();
   let isRequired: boolean | undefined;
   api.onMainThreadRequired((isOn) => (isRequired = isOn));
-  // The I/O threads and an accelerated client each have a listener.
-  api.onMainThreadRequired(() => {});
   assert.equal(isRequired, true);
   facts.isCaughtUp = true;
   serving.checkReady();
@@ -156,6 +154,22 @@ test('other threads answer commands only while the main thread would run them', 
     assert.equal(isRequired, true, availability.kind);
     serving.setAvailability({ kind: 'normal' });
     assert.equal(isRequired, false);
+  }
+});
+
+test('every listener is told when CLIENT PAUSE and MONITOR begin and end', async () => {
+  const api = new HandNode().openApi();
+  const required = [false, false];
+  for (const index of required.keys()) api.onMainThreadRequired((isRequired) => (required[index] = isRequired));
+  const client = await connect(api);
+  for (const [line, isRequired] of [
+    ['CLIENT PAUSE 60000 WRITE', true],
+    ['CLIENT UNPAUSE', false],
+    ['MONITOR', true],
+    ['RESET', false],
+  ] as const) {
+    await client.send(line);
+    assert.deepEqual(required, [isRequired, isRequired], line);
   }
 });
 
