@@ -100,6 +100,8 @@ test("root assigns a snapshot to the directory's owner (real files)", {
   await chown(directory, 4321, 4321);
   const storage = await DiskStorage.open({ directory, segmentBytes: 65_536 });
   await writeState(storage, metadataOf(50, 1), 'the state');
+  // Closing removes the lock file, but a kill leaves it for the directory's owner to read.
+  assert.equal((await lstat(join(directory, 'lock'))).uid, 4321);
   await storage.close();
   for (const name of await readdir(directory)) assert.equal((await lstat(join(directory, name))).uid, 4321, name);
 });
