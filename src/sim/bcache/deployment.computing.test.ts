@@ -30,7 +30,7 @@ test('a pool of the released version upgrades node by node without losing a key'
 });
 
 for (const [bug, story, right, wrong] of [
-  ['a closing node leaves at once', 'restart', '!replicator.isHandedOver', 'false'],
+  ['a closing node leaves at once', 'restart', '!replicator.isFinalSyncDone', 'false'],
   [
     'a closing node takes a slow node as absent',
     'restart',
