@@ -1,7 +1,7 @@
 /** What an observer of the network or the logs can learn from embedded nodes with a secret. */
 
 import assert from 'node:assert/strict';
-import { X509Certificate } from 'node:crypto';
+import { randomBytes, X509Certificate } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
@@ -14,7 +14,7 @@ import { inspect } from 'node:util';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
 import { type EmbeddedOptions, type EmbeddedRedis, embedRedis } from '#embedded';
-import { eventually, freePort, onlyInFullRun, temporaryDirectory } from '#testing';
+import { eventually, freePort, temporaryDirectory } from '#testing';
 import { clientBin, dcacheBin, run } from '../support/harness.ts';
 import { RespWire } from '../support/resp-wire.ts';
 
@@ -22,7 +22,12 @@ const secret = 'the-secret-of-this-cluster';
 const nextSecret = 'the-secret-after-a-rotation';
 const skip = process.platform !== 'linux' && 'it needs the whole loopback network of Linux';
 const paths = ['snapshot', 'forwarded', 'script', 'message', 'worker'] as const;
-const marker = (path: (typeof paths)[number]): string => `Zk3vQ8pLw1Xc-${path}`;
+type Path = (typeof paths)[number];
+const marker = (path: Path): string => `Zk3vQ8pLw1Xc-${path}`;
+/** This is far more than the other traffic, so the number of relayed bytes shows whether a payload has passed the observer. */
+const paddingBytes = 300_000;
+const padding = randomBytes(paddingBytes).toString('base64');
+const payload = (path: Path): string => `${marker(path)}${padding}`;
 
 /** Nodes, and everything that they have logged. */
 function nodesOf(t: TestContext) {
@@ -75,7 +80,7 @@ function relay(t: TestContext, n: number, port: number, seen: Buffer[][]): void 
 }
 
 /** Sends a marker along each path. Returns the relayed traffic and the logs. */
-async function observe(t: TestContext, isEncrypted: boolean): Promise<{ traffic: Buffer; log: string }> {
+async function observe(t: TestContext): Promise<{ traffic: Buffer; log: string }> {
   const { folder, lines, start } = nodesOf(t);
   const gossipPort = await freePort();
   const streamPort = await freePort();
@@ -89,21 +94,25 @@ async function observe(t: TestContext, isEncrypted: boolean): Promise<{ traffic:
     scriptTimeoutMs: 60_000,
     backup: pathToFileURL(folder).href,
     // The two nodes are in the middle of a rotation.
-    ...(isEncrypted && {
-      secret: n === 1 ? [nextSecret, secret] : [secret, nextSecret],
-      tlsNames: `127.0.1.${n}`,
-      tlsOnly: true,
-    }),
+    secret: n === 1 ? [nextSecret, secret] : [secret, nextSecret],
+    tlsNames: `127.0.1.${n}`,
+    tlsOnly: true,
   });
   const clientOf = (url: string, ca?: string): Redis => {
     const client = new Redis(url, { retryStrategy: () => null, ...(ca && { tls: { ca } }) });
     t.after(() => client.disconnect());
     return client;
   };
+  let relayedBytes = 0;
+  const assertRelayed = (path: Path): void => {
+    const { length } = Buffer.concat(seen.flat());
+    assert.ok(length - relayedBytes > paddingBytes, `the path "${path}" has bypassed the observer`);
+    relayedBytes = length;
+  };
 
   // The state of a backup reaches a new member only as a snapshot.
   const earlier = await start(optionsOf(1));
-  await clientOf(earlier.url).set('old', marker('snapshot'));
+  await clientOf(earlier.url).set('old', payload('snapshot'));
   await earlier.stop();
   const leader = await start(optionsOf(1));
   const follower = await start({
@@ -114,52 +123,44 @@ async function observe(t: TestContext, isEncrypted: boolean): Promise<{ traffic:
     port,
   });
   const client = clientOf(follower.url);
-  assert.equal(await client.get('old'), marker('snapshot'));
-  await client.set(`sess:${marker('forwarded')}`, marker('forwarded'));
+  assert.equal(await client.get('old'), payload('snapshot'));
+  assertRelayed('snapshot');
+  await client.set(`sess:${marker('forwarded')}`, payload('forwarded'));
+  assertRelayed('forwarded');
   await eventually('a slow request is logged', async () => {
-    await client.eval("for i = 1, 5e7 do end return redis.call('SET', KEYS[1], 1)", 1, `sess:${marker('script')}`);
+    const script = "for i = 1, 5e7 do end return redis.call('SET', KEYS[1], 1)";
+    await client.eval(script, 1, `sess:${marker('script')}`, payload('script'));
     return lines.some((line) => /a slow request.*verb: 'eval'.*sess:/s.test(line));
   });
+  assertRelayed('script');
   const subscriber = clientOf(leader.url);
   await subscriber.subscribe('news');
-  await Promise.all([once(subscriber, 'message'), client.publish('news', marker('message'))]);
-  const worker = isEncrypted
-    ? clientOf(`rediss://:${secret}@127.0.1.2:${port}`, await rootsOf(secret))
-    : clientOf(`redis://:${follower.password}@127.0.1.2:${port}`);
-  assert.equal(await worker.echo(marker('worker')), marker('worker'));
-  if (isEncrypted) {
-    const caFile = join(folder, 'ca.pem');
-    writeFileSync(caFile, await rootsOf(secret));
-    // HTTP/2 compresses the token, so the test looks for the preface of a plain connection.
-    for (const flags of [
-      ['--addr', `127.0.0.1:${port}`],
-      ['--addr', `127.0.1.2:${port}`, '--tls-ca-file', caFile],
-    ]) {
-      const args = [clientBin, ...flags, '--token', secret, '--timeout', '60s', 'status'];
-      const { code, stdout, stderr } = await run(process.execPath, args);
-      assert.equal(code, 0, stderr);
-      assert.match(stdout, /127\.0\.1\.2:.*\nother members: /);
-    }
+  await Promise.all([once(subscriber, 'message'), client.publish('news', payload('message'))]);
+  assertRelayed('message');
+  const worker = clientOf(`rediss://:${secret}@127.0.1.2:${port}`, await rootsOf(secret));
+  assert.equal(await worker.echo(payload('worker')), payload('worker'));
+  assertRelayed('worker');
+  const caFile = join(folder, 'ca.pem');
+  writeFileSync(caFile, await rootsOf(secret));
+  // HTTP/2 compresses the token, so the test looks for the preface of a plain connection.
+  for (const flags of [
+    ['--addr', `127.0.0.1:${port}`],
+    ['--addr', `127.0.1.2:${port}`, '--tls-ca-file', caFile],
+  ]) {
+    const args = [clientBin, ...flags, '--token', secret, '--timeout', '60s', 'status'];
+    const { code, stdout, stderr } = await run(process.execPath, args);
+    assert.equal(code, 0, stderr);
+    assert.match(stdout, /127\.0\.1\.2:.*\nother members: /);
   }
   return { traffic: Buffer.concat(seen.flat()), log: lines.join('\n') };
 }
 
 test('with a secret, neither the traffic nor the logs show a key, a value or the secret', { skip }, async (t) => {
-  const { traffic, log } = await observe(t, true);
+  const { traffic, log } = await observe(t);
   const hidden = [...paths.map(marker), secret, nextSecret, 'PRI * HTTP/2.0'];
   assert.deepEqual(
     hidden.filter((text) => traffic.includes(text) || log.includes(text)),
     [],
-  );
-});
-
-test('without encryption, the same observer finds the marker of each path', {
-  skip: onlyInFullRun || skip,
-}, async (t) => {
-  const { traffic } = await observe(t, false);
-  assert.deepEqual(
-    paths.filter((path) => traffic.includes(marker(path))),
-    paths,
   );
 });
 
