@@ -4,7 +4,7 @@
 //   STORE…        only these; see application/stores.mjs
 //   --rounds N    default 7
 //   --warm-up N   requests of each kind before the first round; default 4000, after which V8 has compiled most code
-//   --write       replaces the tables in that page
+//   --write       replaces the tables in the manual
 //   --install     see scripts/interop/packed.mjs
 //
 // NEW_REDIS_SERVER names the program of Redis; default redis-server. PostgreSQL's programs are found by `pg_config`.

@@ -75,7 +75,7 @@ function embedded(optionsWith) {
 /** Three instances that have disks by default. Returns a follower, because two of three requests arrive at one. */
 async function startThree(context, changes = {}, accelerates = true) {
   const { host = '127.0.0.1' } = context;
-  const secret = context.host && randomUUID();
+  const secret = randomUUID();
   const peers = await Promise.all([0, 1, 2].map(async () => `${host}:${await freePort()}`));
   const start = (listen) =>
     startApplication(context, {

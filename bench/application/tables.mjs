@@ -7,7 +7,9 @@ const tables = [
   ['page', 'add a job', 'run a job', 'per job, 20 concurrently', lossColumn],
   ['`GET`', 'with `accelerate`', '`SET`', 'add the first 200 jobs'],
 ];
-const page = new URL('../../docs/performance.md', import.meta.url);
+const pages = ['performance.md', 'development/benchmarks.md'].map(
+  (name) => new URL(`../../docs/${name}`, import.meta.url),
+);
 
 /** Prints both tables. With `writes`, it also replaces them in the manual. */
 export function report(rows, writes) {
@@ -18,8 +20,8 @@ export function report(rows, writes) {
   });
   console.log(texts.join('\n'));
   if (!writes) return;
-  const updated = readFileSync(page, 'utf8').replace(/^\| Time in µs.*\n(\|.*\n)*/gm, () => texts.shift());
-  writeFileSync(page, updated);
+  for (const [at, page] of pages.entries())
+    writeFileSync(page, readFileSync(page, 'utf8').replace(/^\| Time in µs.*\n(\|.*\n)*/m, texts[at]));
 }
 
 /** Two digits, because runs differ by more than the third. */
