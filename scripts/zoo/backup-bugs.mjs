@@ -13,6 +13,10 @@ export const backupBugs = [
     story: 'a standby waits for silence although a one-off command has released the backup',
     file: 'server/cluster/bootstrap/cluster-action.ts',
     edits: [[' || isVacant(backup)', '']],
+    also: {
+      file: 'server/backup/policy/failover-policy.ts',
+      edits: [[' || !facts.isNewProcess)) return 0', ')) return 0']],
+    },
   },
   {
     name: 'standby-stays-apart',
