@@ -79,6 +79,7 @@ test('the manual has these limits, and its plan covers its measured peaks', () =
     };
     for (const [title, value] of Object.entries(rows)) assert.equal(rowOf(title)[column], Math.floor(value), title);
     assert.ok(rowOf('peak through')[column]! <= plannedMib(defaultDataBytes / mib));
+    assert.ok(rowOf('peak while one script')[column]! <= plannedMib(defaultDataBytes / mib) + defaultDataBytes / mib);
   }
 });
 
