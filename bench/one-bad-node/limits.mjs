@@ -29,7 +29,9 @@ export const redisCases = ['killed', 'vanished', 'frozen', 'cut-off', 'hung-disk
 const firstLimits = {
   // HAProxy does not repeat an HTTP request that the node was handling when it was killed.
   killed: { sentinel: [0, 0], balanced: [0, 0], service: [0, 0], http: [1, 1] },
-  vanished: { http: [6, 6] },
+  // HAProxy needs up to 4 s for two checks that time out. A third of the requests in the first half of that time are 9%,
+  // whatever the servers are.
+  vanished: { http: [9, 9] },
   frozen: { http: [16, 16] },
   // A follower becomes unready up to 1.5 s after it has lost its leader, and HAProxy needs up to 2 s more. A third of
   // the requests in that time are 15%.
