@@ -1,4 +1,4 @@
-// Gives one node of three a fault for 20 s, while each kind of client sends 40 requests a second. Prints the percentage
+// Gives one node of three a fault for 20 s, while each kind of client sends 20 requests a second. Prints the percentage
 // of failed requests in the first 8 s and in the last 10 s, and exits with 1 if one exceeds its limit. In parentheses,
 // it adds the percentage in the first 8 s that failed or took more than 500 ms. Needs an idle Linux machine with root,
 // unshare, nsenter, ip, cc, haproxy, nginx and Python's grpcio.
@@ -24,12 +24,13 @@ for (const oneCase of selected) {
   console.log(oneCase.name);
   if (options.list) continue;
   const worker = startWorker('../one-bad-node/run.mjs', ['unshare', '--net']);
-  const results = await worker.call('run', oneCase);
+  const { results, pauseMs } = await worker.call('run', oneCase);
   await worker.close();
   const cells = Object.entries(results).map(
     ([client, { first, delayed, last }]) => `${client} ${first} (${delayed}), ${last}`,
   );
   console.log(`  ${cells.join(' | ')}`);
+  console.log(`  the clients' process paused for up to ${pauseMs} ms`);
   excesses.push(...findExcesses(oneCase, results).map((text) => `${oneCase.name}: ${text}`));
 }
 if (!options.list) console.log(['', ...excesses, `${excesses.length} limits are exceeded`].join('\n'));

@@ -2,6 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { eventually } from '#testing';
@@ -14,7 +15,8 @@ import { startRedis } from './redis.mjs';
 
 const warmUpMs = 4_000;
 const faultMs = 20_000;
-const intervalMs = 25;
+/** With twice this rate, the 15 kinds of clients and the nodes saturate two slow cores, and the results measure that. */
+const intervalMs = 50;
 const failedMs = 2_000;
 const delayedMs = 500;
 const slowMs = 250;
@@ -46,8 +48,12 @@ async function run({ fault, role, storage }) {
     restarted: () => bad.restart(),
     'slow-disk': () => writeFileSync(bad.slowDiskFile, '500'),
   }[fault];
-  setTimeout(inject, warmUpMs);
-  return measure(clients);
+  const pauses = monitorEventLoopDelay();
+  setTimeout(() => {
+    pauses.enable();
+    inject();
+  }, warmUpMs);
+  return { results: await measure(clients), pauseMs: Math.round(pauses.max / 1e6) };
 }
 
 const ask = ({ address }, page) => fetch(`http://${address}:9200/-/${page}`);
