@@ -17,7 +17,7 @@ export async function load(port, perBatch, count, request, connections = 8) {
         // The replies have different lengths. This ECHO marks the end of the batch.
         const mark = Buffer.from(`end-${next}\r\n`);
         socket.write(Buffer.concat([...batch, command('ECHO', `end-${next}`)]));
-        for (let tail = Buffer.alloc(0); !tail.equals(mark); ) {
+        for (let tail = Buffer.alloc(0); !tail.equals(mark);) {
           const [chunk] = await once(socket, 'data');
           tail = Buffer.concat([tail, chunk.subarray(-mark.length)]).subarray(-mark.length);
         }

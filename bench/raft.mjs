@@ -95,7 +95,7 @@ async function load(node, count, bytes, seconds) {
   const leaderBefore = mainThreadMicros();
   const startMs = performance.now();
   const proposer = async () => {
-    for (let nowMs = performance.now(); nowMs < endMs; ) {
+    for (let nowMs = performance.now(); nowMs < endMs;) {
       await node.propose(data);
       const afterMs = performance.now();
       latencies.push(afterMs - nowMs);

@@ -112,7 +112,7 @@ async function main() {
 async function fill(machine, node, bytes, valueBytes) {
   const value = new Uint8Array(valueBytes).fill(7);
   let at = 0;
-  for (let used = 0; used < bytes; ) {
+  for (let used = 0; used < bytes;) {
     const commands = [];
     for (let i = 0; i < 1000; i++) commands.push(set(`key-${at++}`, value));
     machine.apply({ data: encodeLogEntry({ stampMs: 1_000_000, commands }) });

@@ -13,7 +13,7 @@ try {
   const { rpcPort } = await cluster.leader();
   const page = await browser.newPage({ viewport: { width: 1280, height: 760 }, colorScheme: 'light' });
   await page.goto(`http://127.0.0.1:${rpcPort}/-/`);
-  for (const endMs = performance.now() + loadMs; performance.now() < endMs; ) {
+  for (const endMs = performance.now() + loadMs; performance.now() < endMs;) {
     const path = `/product:${Math.floor(2_000 * Math.random() ** 4)}`;
     const { status } = await http(rpcPort, 'GET', path);
     if (status === 404) await http(rpcPort, 'POST', `${path}?ttl=1h`, { body: 'x'.repeat(2_000) });

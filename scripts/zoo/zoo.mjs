@@ -193,7 +193,7 @@ async function hunt(bug, { seeds, quick: isQuick }, folder) {
   if (commandBugs.includes(bug)) return huntWithCommands(bug, seeds);
   const file = join(folder, `${bug.name}.mjs`);
   await bundle(file, bug);
-  for (let from = 1; from <= seeds; ) {
+  for (let from = 1; from <= seeds;) {
     const found = await search(file, bug, from, seeds - from + 1);
     if (found === undefined) return undefined;
     if (/\w is not (defined|a function)|SyntaxError/.test(found.message)) {

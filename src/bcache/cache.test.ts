@@ -33,7 +33,7 @@ test('a value exists until its ttl has passed; null is a value, and undefined is
 test('in a long turn of the event loop, a value expires at the same time for all methods', async () => {
   const cache = await createCache<number>();
   cache.set('k', 1, 5);
-  for (const end = performance.now() + 10; performance.now() < end; );
+  for (const end = performance.now() + 10; performance.now() < end;);
   assert.deepEqual(
     [cache.get('k'), cache.ttl('k'), cache.has('k'), [...cache.keys()]],
     [undefined, undefined, false, []],

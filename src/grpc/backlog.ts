@@ -14,7 +14,7 @@ export class Backlog {
   }
 
   push(bytes: Uint8Array): void {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       let last = this.#blocks.at(-1);
       if (!last || this.#usedBytes === last.length) {
         last = Buffer.allocUnsafeSlow(blockBytes);

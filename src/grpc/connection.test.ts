@@ -41,7 +41,7 @@ test('a request does not depend on how its bytes were split', () => {
     const events = new Recorder();
     const connection = new Connection<undefined>(events);
     const max = round === 0 ? 1 : 1 + random.below(round * 100);
-    for (let at = 0; at < request.length; ) {
+    for (let at = 0; at < request.length;) {
       const length = 1 + random.below(max);
       connection.receive(Buffer.from(request.subarray(at, at + length)));
       at += length;

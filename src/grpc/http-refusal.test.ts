@@ -33,7 +33,7 @@ async function answer(port: number, type: number, ...sent: Buffer[]): Promise<Fr
   const socket = connect(port, '127.0.0.1');
   cleanups.push(() => socket.destroy());
   socket.write(Buffer.concat(sent));
-  for (let got = Buffer.alloc(0); ; ) {
+  for (let got = Buffer.alloc(0); ;) {
     got = Buffer.concat([got, (await once(socket, 'data'))[0] as Buffer]);
     const found = framesOf([got]).find((one) => one.type === type);
     if (found) return found;

@@ -41,7 +41,7 @@ test('messages are reassembled from pieces of any size, also several from one pi
       ':path': gather.path,
       'content-type': 'application/grpc+proto',
     });
-    for (let at = 0; at < body.length; ) {
+    for (let at = 0; at < body.length;) {
       const length = 1 + random.below(round === 0 ? 7 : 30_000);
       request.write(body.subarray(at, at + length));
       at += length;

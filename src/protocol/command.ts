@@ -272,12 +272,7 @@ export interface Check {
 
 /** The commands that a transaction can contain. They have no stamps of their own. */
 export type TransactionWrite =
-  | SetCommand
-  | SetManyCommand
-  | DeleteCommand
-  | UpdateCommand
-  | ClearCommand
-  | FlushCommand;
+  SetCommand | SetManyCommand | DeleteCommand | UpdateCommand | ClearCommand | FlushCommand;
 
 /**
  * Makes a transaction all-or-nothing under the `none` and `volatile` eviction policies: only its first change can be

@@ -204,7 +204,7 @@ function paused(voters: readonly NodeId[], prepare: (network: Network) => void =
   const { filter } = bench.network;
   bench.network.filter = (message) => message.type !== MessageType.timeoutNow && filter(message);
   bench.storage.isFull = true;
-  for (let pauses = 0, wasPaused = false; pauses < 4; ) {
+  for (let pauses = 0, wasPaused = false; pauses < 4;) {
     bench.tick(1);
     const isPaused = bench.code === 'disk-full';
     if (isPaused && !wasPaused) pauses++;

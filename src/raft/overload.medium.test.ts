@@ -92,7 +92,7 @@ test('heartbeats continue while entries are applied for much longer than an elec
     const apply = map.apply.bind(map);
     map.apply = (entry) => {
       // Each entry takes half of a slice.
-      for (const endMs = performance.now() + 2.5; performance.now() < endMs; );
+      for (const endMs = performance.now() + 2.5; performance.now() < endMs;);
       return apply(entry);
     };
   }
@@ -120,7 +120,7 @@ test('the log of a follower that applies slowly stays within its limit, and the 
   const apply = map.apply.bind(map);
   let isSlow = true;
   map.apply = (entry) => {
-    for (const endMs = performance.now() + (isSlow ? 10 : 0); performance.now() < endMs; );
+    for (const endMs = performance.now() + (isSlow ? 10 : 0); performance.now() < endMs;);
     return apply(entry);
   };
   let max = 0;

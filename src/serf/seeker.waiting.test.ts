@@ -287,7 +287,7 @@ test('only an address that leads to the node itself is tried more rarely than la
   await world.pass(60_000);
   assert.ok(tries < 15, `${tries} attempts`);
   leadsToSelf = false;
-  for (tries = 0; tries === 0; ) await world.pass(100);
+  for (tries = 0; tries === 0;) await world.pass(100);
   for (let round = 0; round < 20; round++) {
     tries = 0;
     await world.pass(1_100);

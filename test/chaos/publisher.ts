@@ -62,7 +62,7 @@ async function compare(
     (await replies).map((reply, at) => `\n  ${commands[at]![0]}: ${reply.trim().replaceAll('\r\n', ' ')}`).join('');
   const heard = new Set<number>();
   let [isPrompt, lastValue, changedMs] = [true, 0, sinceMs];
-  for (let isLast = false; !isLast; ) {
+  for (let isLast = false; !isLast;) {
     isLast = isOver;
     const [newest, startMs] = [Math.max(0, ...heard), performance.now()];
     const level = startMs - sinceMs < maxWaitMs ? 'local' : 'linearizable';

@@ -109,7 +109,7 @@ export class Watchers {
    */
   async #watch(client: Client, runs: Told[][]): Promise<void> {
     const { signal } = this.#ending;
-    for (let hasBegun = false; ; ) {
+    for (let hasBegun = false; ;) {
       const onStart = (): void => {
         hasBegun = true;
       };

@@ -50,7 +50,7 @@ export class Peer {
   async #withoutWaiting(answered: Promise<Reply[]>): Promise<Reply[]> {
     let isOpen = true;
     const wake = async (): Promise<void> => {
-      for (let rounds = 0; isOpen; ) {
+      for (let rounds = 0; isOpen;) {
         await this.#waker.send(['DEL', 'key of the waker']);
         const { text } = await this.#waker.send(['CLIENT', 'LIST', 'ID', this.#id]);
         if (text?.includes('flags=b') && ++rounds > waitRounds && isOpen)

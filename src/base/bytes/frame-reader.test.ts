@@ -21,7 +21,7 @@ test('the frames do not depend on how the stream was split, and at most one is b
       (bytes, start, end) => void found.push(Buffer.from(bytes.subarray(start, end))),
       assert.fail,
     );
-    for (let at = 0; at < stream.length; ) {
+    for (let at = 0; at < stream.length;) {
       const size = 1 + below(20);
       reader.push(stream.subarray(at, at + size));
       assert.ok(reader.heldBytes < 44);

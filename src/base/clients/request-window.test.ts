@@ -23,7 +23,7 @@ function makeNode() {
   /** Returns the latency and size of the last group. */
   const run = (load: Load, durationMs: number) => {
     utilization = load.utilization;
-    for (const endMs = nowMs + durationMs; ; ) {
+    for (const endMs = nowMs + durationMs; ;) {
       const depth = Math.min(load.depth, Math.ceil(window.size));
       const latencyMs = load.baseMs + (1_000 * load.connections * depth) / load.rate;
       nowMs += latencyMs;

@@ -61,7 +61,7 @@ test('one client gets half of the budget, and many greedy clients leave somethin
   assert.equal(one.bytes, 500);
   const greedy = Array.from({ length: 98 }, () => budget.open(never));
   one.give(490);
-  for (let isMore = true; isMore; ) isMore = greedy.map((share) => share.take(1)).some((isTaken) => isTaken);
+  for (let isMore = true; isMore;) isMore = greedy.map((share) => share.take(1)).some((isTaken) => isTaken);
   assert.ok(greedy.every(({ bytes }) => bytes >= 9 && bytes <= 10));
   const late = budget.open(never);
   while (late.take(1));

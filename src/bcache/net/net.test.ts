@@ -56,7 +56,7 @@ test('messages are the same, in whatever chunks the stream arrives', async () =>
         const stream = Buffer.concat(messages.map((message) => frame(message)));
         const found: Uint8Array[] = [];
         const reader = createMessageReader(maxMessageBytes, (message) => void found.push(message));
-        for (let at = 0; at < stream.length; ) {
+        for (let at = 0; at < stream.length;) {
           const size = sizes.next().value!;
           reader.push(stream.subarray(at, at + size));
           at += size;

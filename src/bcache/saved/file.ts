@@ -102,7 +102,7 @@ export async function* readChunks(path: string, file: FileHandle, outcome: strin
     if (at + length > size)
       throw damagedError(`the file is truncated at offset ${size}: expected ${length} bytes at offset ${at}`);
     const bytes = Buffer.allocUnsafe(length);
-    for (let bytesFilled = 0; bytesFilled < length; ) {
+    for (let bytesFilled = 0; bytesFilled < length;) {
       const { bytesRead } = await file.read(bytes, bytesFilled, length - bytesFilled, at);
       if (bytesRead === 0) throw damagedError(`the file is truncated at offset ${at}`);
       bytesFilled += bytesRead;

@@ -157,7 +157,7 @@ export class GuardedStore {
    * case the caller must use plain writes.
    */
   async update(updates: readonly Update[]): Promise<boolean> {
-    for (let open = updates; ; ) {
+    for (let open = updates; ;) {
       const swaps: Swap[] = [];
       open = open.filter(({ expected, headLength, merge }) => {
         const entry = merge(expected);

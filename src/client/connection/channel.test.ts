@@ -131,7 +131,7 @@ test('a call whose deadline has passed does not start a TLS probe with a negativ
   const server = createServer((socket) => socket.on('error', () => {}).once('data', () => socket.end()));
   const channel = await channelTo(t, server);
   const { mock } = t.mock.method(realTimers, 'setTimeout');
-  for (let hasFailed = false; !hasFailed; ) {
+  for (let hasFailed = false; !hasFailed;) {
     const { fault } = (await channel.connect(0, undefined).catch((error) => error)) as ConnectError;
     hasFailed = Boolean(fault.isGuess);
   }

@@ -132,7 +132,7 @@ for (const connect of [ioredis, nodeRedis]) {
     setImmediate(() => (hasRun = true));
     for (; !hasRun; rounds++) {
       await send(['GET', 'a']);
-      for (const untilMs = performance.now() + 2; performance.now() < untilMs; );
+      for (const untilMs = performance.now() + 2; performance.now() < untilMs;);
     }
     assert.ok(rounds <= 4, `${rounds} rounds`);
   });

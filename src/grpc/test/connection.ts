@@ -58,7 +58,7 @@ export function u32(value: number): Buffer {
 export function framesOf(parts: readonly Uint8Array[]): Frame[] {
   const all = Buffer.concat(parts);
   const frames: Frame[] = [];
-  for (let at = 0; at + 9 <= all.length; ) {
+  for (let at = 0; at + 9 <= all.length;) {
     const length = all.readUIntBE(at, 3);
     if (at + 9 + length > all.length) break;
     const payload = all.subarray(at + 9, at + 9 + length);

@@ -28,7 +28,7 @@ test('large arguments do not depend on the chunks, and stay intact while the buf
     };
     const parts = commands.map(requestBytes);
     for (const part of below(2) === 0 ? parts : [Buffer.concat(parts)])
-      for (let at = 0; at < part.length; ) {
+      for (let at = 0; at < part.length;) {
         const chunk = lendBuffer(Math.min(part.length - at, [1, 9_010, 9_010, 20_000][below(4)]! + below(40)));
         at += part.copy(chunk, 0, at);
         reader.push(chunk);

@@ -15,15 +15,7 @@ export type ServerReply3 = boolean | RespBigNumber | RespDouble | RespMap | Resp
 
 /** A reply from a Redis-compatible server. Bulk strings are bytes, and simple strings are text. */
 export type ServerReply =
-  | Uint8Array
-  | string
-  | number
-  | bigint
-  | null
-  | typeof nullArray
-  | ServerError
-  | ServerReply3
-  | readonly ServerReply[];
+  Uint8Array | string | number | bigint | null | typeof nullArray | ServerError | ServerReply3 | readonly ServerReply[];
 export type RequestArguments = readonly (string | Uint8Array)[];
 
 /** Converts a server's reply to a reply for our own client. */

@@ -137,14 +137,7 @@ type TransferEvent = {
 
 /** A structured event from the core. Numeric fields are log indexes or terms unless their names say otherwise. */
 export type TraceEvent =
-  | TermEvent
-  | RoleEvent
-  | ElectionEvent
-  | ReplicationEvent
-  | FollowerEvent
-  | LogEvent
-  | MembershipEvent
-  | TransferEvent;
+  TermEvent | RoleEvent | ElectionEvent | ReplicationEvent | FollowerEvent | LogEvent | MembershipEvent | TransferEvent;
 
 /**
  * Called synchronously for each event. The event is valid only during the call. The function must not call the core.

@@ -281,7 +281,7 @@ function headerCrc(bytes: Uint8Array, at: number, salt: number): number {
  */
 function countZeroSectors(bytes: Uint8Array, start: number, position: number, length: number): number {
   let count = 0;
-  for (let at = 0; at < length; ) {
+  for (let at = 0; at < length;) {
     const size = Math.min(sectorBytes - ((position + at) % sectorBytes), length - at);
     if (isZero(bytes, start + at, start + at + size)) count++;
     at += size;

@@ -161,7 +161,7 @@ export class StoredEntries {
   #readEntries(lo: number, hi: number, maxBytes: number): Entry[] {
     const entries: Entry[] = [];
     let bytes = 0;
-    for (let index = lo; index < hi; ) {
+    for (let index = lo; index < hi;) {
       for (const entry of this.#readRun(index, hi, maxBytes - bytes)) {
         bytes += entrySize(entry);
         if (bytes > maxBytes && entries.length > 0) return entries;

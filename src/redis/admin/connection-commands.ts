@@ -53,7 +53,7 @@ function hello(args: Arguments, client: RespClient): RespReply {
     version = requested === '3' ? 3 : 2;
   }
   let name: string | undefined;
-  for (let at = 2; at < args.length; ) {
+  for (let at = 2; at < args.length;) {
     const option = keywordOf(args[at]);
     if (option === 'AUTH' && at + 2 < args.length) {
       login(client, args[at + 2]!, args[at + 1]);

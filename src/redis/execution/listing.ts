@@ -121,7 +121,7 @@ async function encode(
   const writer = new RespReplyWriter();
   writer.version = version;
   writer.open(shape, total);
-  for (let offset = 0; offset < total; ) {
+  for (let offset = 0; offset < total;) {
     if (offset > 0) await nextTurn();
     const step = (): void =>
       encodeStep(writer, () => {

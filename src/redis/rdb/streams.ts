@@ -43,7 +43,7 @@ export function* dumpStream(stream: Stream, hasShortBacklen: boolean): Generator
   const readPage = (from: StreamId): readonly StreamEntry[] =>
     withTemporaryMemory(() => stream.entries(from, maxStreamId, { maxCount: maxNodeEntries }));
   for (let page = readPage(0n); page.length > 0; page = nextPage(page, readPage))
-    for (let at = 0; at < page.length; ) {
+    for (let at = 0; at < page.length;) {
       const entries = leadingEntries(page.slice(at), maxNodeBytes);
       const node = encodeNode(entries, hasShortBacklen);
       spend(node.length);

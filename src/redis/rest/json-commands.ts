@@ -88,7 +88,7 @@ function decodeEscapes(word: string): string | undefined {
   const bytes = Buffer.from(word, 'latin1');
   // Decode in place, because an escape is always longer than the bytes that it represents.
   let end = 0;
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     if (bytes[at] !== backslash) bytes[end++] = bytes[at++]!;
     else if (shortEscapes[bytes[at + 1]!] !== 0) {
       bytes[end++] = shortEscapes[bytes[at + 1]!]!;

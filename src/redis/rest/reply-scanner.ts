@@ -31,7 +31,7 @@ export class ReplyScanner {
   }
 
   push(chunk: Buffer): void {
-    for (let at = 0; at < chunk.length; )
+    for (let at = 0; at < chunk.length;)
       if (this.#isStreamingStatus) at = this.#scanStatus(chunk, at);
       else if (this.#remainingBulkBytes > 0) at = this.#scanBulk(chunk, at);
       else at = this.#scanLine(chunk, at);

@@ -78,7 +78,7 @@ function withoutSecrets(args: Arguments): Arguments {
   if (name !== 'HELLO') return args;
   // Keep the command name and the one-digit protocol version.
   const safeArgs = args.map((arg, at) => (at === 0 || (at === 1 && arg.length === 1) ? arg : redacted));
-  for (let at = 2; at < args.length; ) {
+  for (let at = 2; at < args.length;) {
     const option = keywordOf(args[at]);
     if (option !== 'AUTH' && option !== 'SETNAME') break;
     safeArgs[at] = args[at]!;

@@ -68,7 +68,7 @@ export class PatternIndex {
     // Patterns without an anchor are always candidates. For the rest, look up every short substring of the text.
     const groups = new Set([this.#patternsByAnchor.get('')]);
     for (let from = 0; from < text.length; from++)
-      for (let to = from, hash = 0; to < text.length && to < from + maxAnchorBytes; ) {
+      for (let to = from, hash = 0; to < text.length && to < from + maxAnchorBytes;) {
         hash = extendHash(hash, text.charCodeAt(to++));
         if (filter[hash >>> (32 - filterBits)] !== 0) groups.add(this.#patternsByAnchor.get(text.slice(from, to)));
       }

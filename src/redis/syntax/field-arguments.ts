@@ -51,7 +51,7 @@ function parseFieldList(
   parseOption: (at: number) => number = () => 0,
 ): Arguments {
   let list: Arguments | undefined;
-  for (let at = from; at < args.length; ) {
+  for (let at = from; at < args.length;) {
     if (!list && keywordOf(args[at]) === 'FIELDS') {
       const count = args[at + 1] && parseInteger(args[at + 1]!);
       if (count === undefined || count < 1n) throw new RespError(form.badCountMessage);

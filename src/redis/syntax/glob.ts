@@ -62,7 +62,7 @@ export function matches(
 export function literalsOf(pattern: Uint8Array): readonly (readonly [from: number, to: number])[] {
   const runs: [number, number][] = [];
   let from = 0;
-  for (let at = 0; at < pattern.length; ) {
+  for (let at = 0; at < pattern.length;) {
     const char = pattern[at]!;
     if (char !== star && char !== questionMark && char !== openBracket && char !== backslash) {
       at++;
@@ -131,7 +131,7 @@ class Automaton {
     this.#accepts = new Int32Array(256 * this.#wordCount);
     this.#starStates = new Int32Array(this.#wordCount);
     let state = 0;
-    for (let at = 0; at < pattern.length; ) {
+    for (let at = 0; at < pattern.length;) {
       const bit = 1 << (state & 31);
       if (pattern[at] === star) {
         this.#starStates[state >> 5]! |= bit;

@@ -175,7 +175,7 @@ const variableFlags: Readonly<Record<string, (args: Arguments) => string>> = {
   delex: (args) => (args.length > 2 ? deleteFlags : 'RM delete'),
   bitfield: (args) => {
     // The command is read-only if it consists entirely of complete GET and OVERFLOW operations.
-    for (let at = 2; at < args.length; ) {
+    for (let at = 2; at < args.length;) {
       const argumentCount = { GET: 3, OVERFLOW: 2 }[keywordOf(args[at])];
       if (argumentCount === undefined || at + argumentCount > args.length) return updateFlags;
       at += argumentCount;

@@ -51,7 +51,7 @@ function parseOffset(argument: Uint8Array, bits: number, maxValueBytes: number):
 function parseOperations(args: Arguments, maxValueBytes: number): readonly Operation[] {
   const operations: Operation[] = [];
   let overflow: Overflow = 'WRAP';
-  for (let at = 2; at < args.length; ) {
+  for (let at = 2; at < args.length;) {
     const name = keywordOf(args[at]);
     if (name === 'OVERFLOW' && at + 1 < args.length) {
       const mode = keywordOf(args[at + 1]);

@@ -224,7 +224,7 @@ function readSparse(value: Uint8Array, visit: (index: number, rank: number) => v
 /** Run-length encodes the registers. Returns undefined if they need the dense encoding. */
 function encodeSparse(registers: Uint8Array): Uint8Array | undefined {
   const bytes: number[] = [];
-  for (let index = 0; index < registerCount; ) {
+  for (let index = 0; index < registerCount;) {
     const value = registers[index]!;
     const maxRun = value === 0 ? registerCount : maxSparseRun;
     let run = 1;

@@ -179,7 +179,7 @@ function scan(args: Arguments, entries: Pick<Entries, 'scan'>, database: number)
   let remaining = limit;
   let scannedBytes = 0;
   // Sample a small page to estimate the key size, then use large pages, because each page has a fixed cost.
-  for (let count = Math.min(remaining, scanSampleSize); count > 0; ) {
+  for (let count = Math.min(remaining, scanSampleSize); count > 0;) {
     const page = entries.scan(next, count, database);
     for (const { key, flags } of page.entries) {
       scannedBytes += key.length;

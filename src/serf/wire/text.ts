@@ -33,7 +33,7 @@ function decodeGeneral(bytes: Uint8Array): string {
 
 function decodeEscaped(bytes: Uint8Array): string {
   let text = '';
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const byte = bytes[at]!;
     const length = sequenceLength(byte);
     const character = length === 0 ? undefined : tryFromUtf8(bytes.subarray(at, at + length));

@@ -13,15 +13,7 @@ const retryDelayMs = 1_000;
  * `vote` requests the backup's tiebreaking vote, and `location` checks that the members share one backup.
  */
 export type Task =
-  | 'upload'
-  | 'snapshot'
-  | 'handover'
-  | 'retention'
-  | 'audit'
-  | 'access'
-  | 'restore'
-  | 'vote'
-  | 'location';
+  'upload' | 'snapshot' | 'handover' | 'retention' | 'audit' | 'access' | 'restore' | 'vote' | 'location';
 
 /**
  * Runs the background tasks of a backup, and keeps the last error of each. The tasks are independent, so old objects

@@ -12,7 +12,7 @@ function setUp(options: Partial<AbandonedWritesOptions> = {}) {
   const connect = () => new ConnectionCaller({ destroyed: false }, clock);
   /** Screens a write until it may run or is dropped. `duringHold` is called once for each hold. */
   async function fateOf(caller: Caller, duringHold = () => {}): Promise<string> {
-    for (let holds = 0; ; ) {
+    for (let holds = 0; ;) {
       let result: string | undefined;
       const screening = writes.screen(caller, clock.monotonicMs());
       if (!screening) return holds === 0 ? 'runs' : `runs after ${holds} holds`;

@@ -92,7 +92,7 @@ export async function growingQueue(world: World): Promise<void> {
   const { scheduler, cluster, application } = world;
   const node = cluster.nodes.find((one) => one !== cluster.leader)!;
   await world.warmUp();
-  for (let waitMs = scheduler.between(20, 40); waitMs < 1_800; ) {
+  for (let waitMs = scheduler.between(20, 40); waitMs < 1_800;) {
     const { callCount } = node;
     node.freeAtMs = scheduler.nowMs + waitMs;
     await world.finish(application.read('first'));

@@ -119,7 +119,7 @@ function compare(collection: Collection | undefined, model: ArrayCollection, dra
   const packed = (count: number, step: 1 | -1): readonly string[] =>
     collection.packedRange(rank, count, step).flatMap((chunk) => {
       const items: Item[] = [];
-      for (const reader = new ByteReader(chunk); reader.remaining > 0; ) items.push(readItem(reader, type));
+      for (const reader = new ByteReader(chunk); reader.remaining > 0;) items.push(readItem(reader, type));
       return items.map(textOf);
     });
   assert.deepEqual(packed(size - rank, 1), all.slice(rank));

@@ -61,7 +61,7 @@ export class DueFields {
   /** Computes and caches the sorted ranks of the expired fields, yielding between batches. */
   *findingRanks(): Steps<Uint32Array> {
     const ranks = new Uint32Array(this.count);
-    for (let at = 0; at < this.count; ) {
+    for (let at = 0; at < this.count;) {
       if (at > 0) yield;
       for (const { member } of this.#times.range(at, Math.min(STEP_ITEMS, this.count - at)))
         ranks[at++] = this.#fields.rankOf(member)!;

@@ -269,7 +269,7 @@ export class PackedItems implements Items {
 
   /** Selects a member's item and returns its offset, or -1 if it is missing. */
   #seek(member: Uint8Array): number {
-    for (let at = this.#start; at < this.#end; ) {
+    for (let at = this.#start; at < this.#end;) {
       const next = this.#selectAt(at);
       if (this.#memberBytes === member.length && equalAt(this.#bytes, this.#memberAt, member)) return at;
       at = next;

@@ -281,7 +281,7 @@ export class PageMemory implements SegmentOwner {
     for (let start = 0; start < value.length; id = this.#nextOf(id)) {
       const bytes = this.bytes[this.segmentOf(id)]!;
       const end = Math.min(value.length, start + PAGE_BYTES - PAGE_HEADER_BYTES);
-      for (let at = this.offsetOf(id) + PAGE_HEADER_BYTES; start < end; )
+      for (let at = this.offsetOf(id) + PAGE_HEADER_BYTES; start < end;)
         if (bytes[at++] !== value[start++]) return false;
     }
     return true;

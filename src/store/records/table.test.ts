@@ -13,7 +13,7 @@ function idsOf(table: Table, hash: number): number[] {
 
 function all(table: Table): [number, number][] {
   const pairs: [number, number][] = [];
-  for (let hash = 0; hash < 2 ** 32; ) {
+  for (let hash = 0; hash < 2 ** 32;) {
     hash = table.walkShard(hash, 0, (at, id) => {
       pairs.push([at, id]);
       return true;

@@ -101,7 +101,7 @@ export class SnapshotFrameReader {
 
   /** Adds input and calls `onFrame` for each completed frame. The payload is valid only during the call. */
   write(bytes: Uint8Array, onFrame: (kind: number, payload: Uint8Array) => void): void {
-    for (let from = 0; from < bytes.length; ) {
+    for (let from = 0; from < bytes.length;) {
       // A frame that is complete within the input needs no copy.
       const frameBytes = this.#bufferedBytes === 0 && from + HEAD_BYTES <= bytes.length ? frameBytesAt(bytes, from) : 0;
       if (frameBytes > 0 && frameBytes <= Math.min(bytes.length - from, MAX_FRAME_BYTES)) {

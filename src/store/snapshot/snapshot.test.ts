@@ -84,7 +84,7 @@ test('a snapshot can be restored from chunks of any size', () => {
   for (const max of [1, 7, 5000]) {
     const copy = new Store();
     const restorer = copy.restore();
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const length = 1 + random.below(max);
       restorer.write(bytes.subarray(at, at + length));
       at += length;
@@ -144,7 +144,7 @@ test('frames with valid checksums and invalid content are refused: random payloa
   const frames: [FrameKind, Uint8Array][] = [];
   let kind: FrameKind = FrameKind.header;
   const bytes = bytesOf(filled(80, 3).snapshot().chunks());
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const length = bytes.readUInt32BE(at);
     kind = bytes[at + 4] as FrameKind;
     frames.push([kind, bytes.subarray(at + 5, at + 5 + length)]);

@@ -58,7 +58,7 @@ describe('on three nodes', ofCluster, () => {
           ...[['INCR', key(3)], ['PING'], ['MULTI'], ['INCR', key(4)], ['EXEC'], ['INCR', key(5)], ['PING']],
           ...[['INCRBYFLOAT', key(6), '1'], ['PING'], ['INCR', key(7)]],
         ]);
-        for (let values = ''; !values.endsWith('$1\r\n1\r\n'); ) {
+        for (let values = ''; !values.endsWith('$1\r\n1\r\n');) {
           values = await reader.send('MGET', ...keys);
           assert.match(values, /^\*8\r\n(\$1\r\n1\r\n)*(\$-1\r\n)*$/);
         }

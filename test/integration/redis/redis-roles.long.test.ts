@@ -226,7 +226,7 @@ test('when the leader freezes, all Sentinels announce the new master, and only t
   leader.signal('SIGSTOP');
   try {
     const expected = `shop ${host} ${portOf(leader, 'plain')} ${host} `;
-    for (let message = ''; !message.includes(expected); ) {
+    for (let message = ''; !message.includes(expected);) {
       message = await lettuce.next();
       assert.match(message, /\+switch-master/);
     }

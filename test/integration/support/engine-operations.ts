@@ -167,7 +167,7 @@ const readCommands: Readonly<Record<string, readonly string[]>> = {
 /** Returns all keys with their types, contents, TTLs and media types. */
 export async function stateOf({ port, wire }: Target): Promise<unknown> {
   const state: Record<string, unknown> = {};
-  for (let cursor: string | undefined = ''; cursor !== undefined; ) {
+  for (let cursor: string | undefined = ''; cursor !== undefined;) {
     const { text }: Answer = await http(port, 'GET', `/-/keys${cursor && `?cursor=${encodeURIComponent(cursor)}`}`);
     const page = JSON.parse(text) as {
       readonly keys: readonly { key: string; ttlMs?: number; type?: string; items?: number }[];

@@ -22,7 +22,7 @@ export class PipelineGenerator {
 
   next(): string[][] {
     const lines: Line[] = [];
-    for (const length = this.#pick([2, 10, 60, 200]); lines.length < length; ) {
+    for (const length = this.#pick([2, 10, 60, 200]); lines.length < length;) {
       const tag = this.#pick(pipelineTags);
       const dice = this.#random.below(200);
       if (dice < 3) lines.push(...this.#transaction(tag));

@@ -75,7 +75,7 @@ class Pager {
 
   /** Pages through a range command such as `XRANGE`, where each row starts with its id. */
   async *range(request: (from: string, count: string) => RequestArguments): AsyncGenerator<readonly Row[]> {
-    for (let from = '-'; ; ) {
+    for (let from = '-'; ;) {
       const rows = (await this.page((count) => request(from, String(count)))).map(listOf);
       yield rows;
       if (rows.length < this.pageSize) return;

@@ -184,7 +184,7 @@ export class Source {
   /** Reads keys in batches of bounded size, following redirects for keys that are on another server. */
   async *read(address: string, database: number, keys: readonly Uint8Array[]): AsyncGenerator<SourceKey[]> {
     if (this.info.has('dcache_version')) return yield* this.#readBySize(address, database, keys);
-    for (let at = 0; at < keys.length; ) {
+    for (let at = 0; at < keys.length;) {
       const chunk = keys.slice(at, at + this.#keysPerRequest);
       at += chunk.length;
       const results = await this.#readBatch(address, database, chunk);

@@ -184,7 +184,7 @@ export class BatchRunner {
         else failures.push(thrown);
       }
     };
-    for (let start = 0; start < steps.length && failures.length === 0; ) {
+    for (let start = 0; start < steps.length && failures.length === 0;) {
       const group = steps.slice(start, this.#handler.values ? start + 1 : groupEnd(steps, start));
       await Promise.all(group.map((step, at) => runStep(step, start + at, group.length === 1)));
       start += group.length;

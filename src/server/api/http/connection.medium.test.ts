@@ -233,7 +233,7 @@ test('after random bytes, the connection is answered or closed, and the server c
     clients.push(client);
     let text = random.below(4) === 0 ? '' : 'PUT /k HTTP/1.1\r\nHost: h\r\n';
     for (let i = random.below(14); i > 0; i--) text += words[random.below(words.length)];
-    for (let at = 0; at < text.length; ) {
+    for (let at = 0; at < text.length;) {
       const size = 1 + random.below(text.length);
       client.send(text.slice(at, at + size));
       at += size;

@@ -193,7 +193,7 @@ test('the server stops reading from a client that does not read its answers', as
     socket.write(get);
     const [server] = [...sockets];
     // The server continues until the buffers of the paused client are full.
-    for (let still = 0, left = -1; exchanges.length === 0 && still < 500; ) {
+    for (let still = 0, left = -1; exchanges.length === 0 && still < 500;) {
       await turn(1);
       if (server === undefined || !server.isPaused()) continue;
       still = server.writableLength === left ? still + 1 : 0;

@@ -205,7 +205,7 @@ function readLines(text: string): HeaderLines | undefined {
   const headers: Record<string, string> = Object.create(null);
   let headerCount = 0;
   let lengthAt = text.length;
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const end = text.indexOf('\r\n', at);
     const colon = text.indexOf(':', at);
     if (colon === -1 || colon > end || ++headerCount > maxHeaders) return undefined;

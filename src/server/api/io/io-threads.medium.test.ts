@@ -20,7 +20,7 @@ const ownHeaders = new Set(['date', 'etag', 'connection', 'keep-alive']);
 /** Divides bytes at random positions. */
 function divided(random: SeededRandom, bytes: Buffer): readonly Buffer[] {
   const parts: Buffer[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const length = random.below(4) === 0 ? random.below(9) + 1 : random.below(4_000) + 1;
     parts.push(bytes.subarray(at, at + length));
     at += length;

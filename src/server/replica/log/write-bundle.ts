@@ -3,8 +3,7 @@ import { type Command, commandBytes, type Reply } from '#protocol/commands';
 
 /** The result of one of several commands: its reply, or an error. */
 export type WriteOutcome =
-  | { readonly reply: Reply; readonly error?: undefined }
-  | { readonly reply?: undefined; readonly error: unknown };
+  { readonly reply: Reply; readonly error?: undefined } | { readonly reply?: undefined; readonly error: unknown };
 
 /** Collects the results of several commands. */
 export class WriteBundle {
