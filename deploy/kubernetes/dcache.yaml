@@ -1,6 +1,6 @@
 # Three durable nodes. Before it, build the image where the cluster finds it, and create the secret:
 #
-#   docker build -t dcache:0.14.0 .
+#   docker build -t dcache:0.15.0 .
 #   kubectl create secret generic dcache \
 #     --from-literal=serf-key="$(head -c 32 /dev/urandom | base64)" \
 #     --from-literal=tokens="$(openssl rand -hex 24)"
@@ -100,7 +100,7 @@ spec:
               app: dcache
       containers:
         - name: dcache
-          image: dcache:0.14.0
+          image: dcache:0.15.0
           # `kubectl describe pod` shows why a node ended: the end of its log says it.
           terminationMessagePolicy: FallbackToLogsOnError
           command: [/bin/sh, -c]
