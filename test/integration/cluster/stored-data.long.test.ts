@@ -15,7 +15,7 @@ const withoutBackup = released.slice(-5);
 /** The releases before 0.7.0. */
 const withoutEncryption = released.slice(-8);
 /** The last release, the last one whose peers are rejected, and the first one. */
-const inGate = [released[0], released[3], released.at(-1)];
+const inGate = [released[0], released.at(-12), released.at(-1)];
 
 for (const commit of released)
   test(`this version opens all data that ${commit.slice(0, 8)} has stored`, {

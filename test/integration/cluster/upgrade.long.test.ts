@@ -40,6 +40,10 @@ function builtRelease(commit: Released = released[0]): ReturnType<typeof buildRe
   return known;
 }
 
+async function importReleased(layer: string, name = 'index') {
+  return import((await builtRelease()).moduleUrl(layer, name));
+}
+
 /** A message of each node reaches a subscriber on each node once, also from a transaction. */
 async function publishOnAll(nodes: readonly Node[]): Promise<void> {
   const subscribers = nodes.map(({ rpcPort }) => new RespWire(rpcPort));
@@ -184,6 +188,7 @@ async function startFullCluster(t: TestContext, commit: Released) {
   for (const name of ['full1', 'full2', 'full3']) {
     const node = await Node.create(name, [
       ...Batches.flags,
+      '--eviction=s3fifo',
       '--grpc',
       '--in-memory=false',
       '--data-dir',
@@ -283,10 +288,7 @@ test('the released version and this one exclude each other from a data folder', 
 test('a log has the same replies, changes and states as in the released version', {
   skip: whyNotReleased(),
 }, async () => {
-  const { server } = await builtRelease();
-  const old: { CacheStateMachine: typeof CacheStateMachine } = await import(
-    String(pathToFileURL(join(server, '../../dist/index.js')))
-  );
+  const old: { CacheStateMachine: typeof CacheStateMachine } = await importReleased('server');
   for (const [seed, eviction] of (['sieve', 's3fifo', 'fifo', 'none', 'none', 'volatile'] as const).entries()) {
     const random = new RandomWrites(seed);
     const replicas = [CacheStateMachine, old.CacheStateMachine].map((Machine) => {
@@ -315,10 +317,7 @@ test('a log has the same replies, changes and states as in the released version'
 test('changes of large values have the same replies and states as in the released version', {
   skip: whyNotReleased(),
 }, async () => {
-  const { server } = await builtRelease();
-  const old: { CacheStateMachine: typeof CacheStateMachine } = await import(
-    String(pathToFileURL(join(server, '../../dist/index.js')))
-  );
+  const old: { CacheStateMachine: typeof CacheStateMachine } = await importReleased('server');
   const noise = Uint8Array.from({ length: 400_000 }, (_, at) => Math.imul(at, 0x9e3779b1) >>> 24);
   for (const [seed, eviction] of (['sieve', 's3fifo', 'fifo', 'none'] as const).entries()) {
     const random = new SeededRandom(seed);
@@ -498,10 +497,8 @@ test('version 0.10.0 is refused with the way to upgrade it', {
 });
 
 test('the released client classifies the errors of this version', { skip: whyNotReleased() }, async (t) => {
-  const { client: bin } = await builtRelease();
-  const load = (name: string) => import(pathToFileURL(join(bin, '../../..', name, 'dist/index.js')).href);
   // The client classifies an error by this code, so it must know every code.
-  assert.deepEqual(errorTable, (await load('protocol')).errorTable);
+  assert.deepEqual(errorTable, (await importReleased('protocol')).errorTable);
 
   const cluster = await Cluster.start(2, [
     '--max-bytes',
@@ -515,7 +512,11 @@ test('the released client classifies the errors of this version', { skip: whyNot
   ]);
   t.after(() => cluster.destroy());
   const address = addressOf(cluster.nodes[0]!);
-  await using client: Client = new (await load('client')).Client({ address, discover: false, timeoutMs: 60_000 });
+  await using client: Client = new (await importReleased('client')).Client({
+    address,
+    discover: false,
+    timeoutMs: 60_000,
+  });
   await client.set('text', 'a');
   await assert.rejects(client.set('text', 'b', { ifAbsent: true }), { code: 'precondition-failed' });
   await assert.rejects(client.increment('text'), { code: 'precondition-failed' });
@@ -630,24 +631,15 @@ test('instances of the released version with discovery are replaced one by one u
 test('read leases stay safe with the released version as leader, follower or holder', {
   skip: whyNotReleased(),
 }, async () => {
-  const packages = new URL('../..', pathToFileURL((await builtRelease()).server));
   // The gossip agents of both versions share one simulated network, so they must have the same class.
   const pool = new URL('platform/pool.ts', import.meta.resolve('#sim'));
-  writeFileSync(new URL('sim/dist/platform/pool.js', packages), `export * from '${pool.href}';`);
-  const files = [
-    'raft/dist/index.js',
-    'server/dist/simulation.js',
-    'sim/dist/platform/simulated-node.js',
-    'sim/dist/platform/ask.js',
-  ];
-  const modules = await Promise.all(files.map((file) => import(new URL(file, packages).href)));
-  const old: NodeVersion = Object.assign({}, ...modules);
-  // The released simulator calls a node's replica its group.
-  Object.defineProperty(old.SimulatedNode.prototype, 'replica', {
-    get() {
-      return this.group;
-    },
-  });
+  writeFileSync(new URL((await builtRelease()).moduleUrl('sim', 'platform/pool')), `export * from '${pool.href}';`);
+  const old: NodeVersion = {
+    ...(await importReleased('raft')),
+    ...(await importReleased('server', 'simulation')),
+    ...(await importReleased('sim', 'platform/simulated-node')),
+    ...(await importReleased('sim', 'platform/ask')),
+  };
   for (const ids of [[], [1], [2], [3], [1, 2], [2, 3]])
     for (const restartsAs of [undefined, old]) {
       const versions = Object.fromEntries(ids.map((id) => [id, old]));

@@ -1,8 +1,8 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { mkdir, readdir, readFile, symlink } from 'node:fs/promises';
+import { mkdir, readdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
 import { run } from './harness.ts';
 
@@ -13,6 +13,7 @@ const root = fileURLToPath(new URL('../../..', import.meta.url));
 
 /** The released commits, newest first, with their versions. This version must open the data of all of them. */
 export const releasedVersions = {
+  '6b2ebfd3a210ec65719bcc84dda3211bdbe0aada': '0.14.0',
   '970327fc65a2c113fd53e4e11cebd86a4c42ac12': '0.13.0',
   '0df8a86238e264d20caa75974df96a373070e144': '0.12.0',
   a0fc924b50128815cd5313b81b79592eb297d74b: '0.11.0',
@@ -41,14 +42,37 @@ export function whyNotReleased(): string | false {
   return missing === undefined ? false : `the history here does not reach back to ${missing.slice(0, 7)}`;
 }
 
-/**
- * Builds a released version in this folder, with the installed dependencies. `lua-wasm-bindings` is installed only for the
- * versions before 0.3.0. Returns the paths of the programs.
- */
-export async function buildReleased(
-  folder: string,
-  commit: string = released[0],
-): Promise<{ readonly server: string; readonly client: string }> {
+/** The programs and modules of a released version. */
+export interface BuiltRelease {
+  readonly server: string;
+  readonly client: string;
+  /** Returns the URL of a module, such as `('protocol', 'index')`, including modules that the release does not export. */
+  moduleUrl(layer: string, name: string): string;
+}
+
+/** Builds a released version in this directory, with the installed dependencies, so that it needs no registry. */
+export function buildReleased(directory: string, commit: string = released[0]): Promise<BuiltRelease> {
+  const isOnePackage = spawnSync('git', ['cat-file', '-e', `${commit}:src`], { cwd: root }).status === 0;
+  return isOnePackage ? buildOnePackage(directory, commit) : buildWorkspaces(directory, commit);
+}
+
+/** Builds 0.14.0 or later with its own scripts. */
+async function buildOnePackage(directory: string, commit: string): Promise<BuiltRelease> {
+  const place = await extract(directory, commit, ['src', 'scripts/build', 'package.json', 'LICENSE']);
+  await symlink(join(root, 'node_modules'), join(place, 'node_modules'));
+  // No test needs the type declarations, which take most of a build's time.
+  await writeFile(join(place, 'scripts/build/bundle-types.mjs'), 'export function bundleTypes() {}');
+  for (const script of ['src/lua/build/main.ts', 'scripts/build/bundle.mjs'])
+    await finished(process.execPath, [join(place, script)]);
+  return {
+    server: join(place, 'lib/dcache-bin.js'),
+    client: join(place, 'lib/dcache-client-bin.js'),
+    moduleUrl: (layer, name) => pathToFileURL(join(place, 'src', layer, `${name}.ts`)).href,
+  };
+}
+
+/** Builds a version before 0.14.0. `lua-wasm-bindings` is installed only for the versions before 0.3.0. */
+async function buildWorkspaces(folder: string, commit: string): Promise<BuiltRelease> {
   const place = await extract(folder, commit, ['packages', 'package.json', 'tsconfig.base.json']);
   await linkModules(place);
   for (const name of await readdir(join(place, 'packages'))) {
@@ -70,6 +94,7 @@ export async function buildReleased(
   return {
     server: join(place, 'packages/server/bin/dcache.js'),
     client: join(place, 'packages/client/bin/dcache-client.js'),
+    moduleUrl: (layer, name) => pathToFileURL(join(place, 'packages', layer, 'dist', `${name}.js`)).href,
   };
 }
 

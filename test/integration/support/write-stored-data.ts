@@ -69,7 +69,7 @@ async function writeEncryptedBackup(server: string, directory: string, work: str
 }
 
 async function write(commit: string, work: string): Promise<void> {
-  const { server, client } = await buildReleased(work, commit);
+  const { server, client, moduleUrl } = await buildReleased(work, commit);
   const directory = join(work, 'stored');
   mkdirSync(directory);
   const help = (await run(process.execPath, [server, '--help'])).stdout;
@@ -122,7 +122,7 @@ async function write(commit: string, work: string): Promise<void> {
     assert.equal(saved.code, 0, saved.stderr);
     assert.equal(await node.stop(), 0, node.output);
     if (help.includes('--backup-key')) await writeEncryptedBackup(server, directory, work);
-    const { createCache } = await import(pathToFileURL(join(server, '../../../bcache/dist/index.js')).href);
+    const { createCache } = await import(moduleUrl('bcache', 'index'));
     const cache = await createCache();
     cache.set('row', { id: 1, at: new Date(0), tags: new Set(['a']), names: new Map([[1, 'a']]) });
     // The first release saved no files.
