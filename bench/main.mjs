@@ -24,7 +24,6 @@ const benchmarks = {
   idle: 'How much CPU time do idle nodes use, compared with the previous release?',
   growth: 'How do costs scale with keys, values and nodes?',
   large: 'How long do a restart, a join, a restore and other operations on a whole cache take, compared with Redis?',
-  import: 'How much time and memory does an import from Redis need?',
   backup: 'How much does a backup add to the cost of a write, and what does it cost to restore 1 GB at startup?',
   engine: 'How much latency does a node with --engine add to a request?',
   'engine-shards': 'How many concurrent calls does --engine pass to distant shards, compared with a Cluster client?',
@@ -40,11 +39,8 @@ const benchmarks = {
   store: 'How does the store compare with Map and lru-cache in speed and memory use?',
   hitratio: 'What hit ratios do the eviction policies of the store and bcache achieve, compared with LRU?',
   'full-cache': "What hit ratios do full servers achieve, compared with Redis's LRU and LFU?",
-  'full-cluster': 'How many hits does a cluster lose on generated workloads, because it learns about reads late?',
-  raft: 'How many durable writes per second does Raft alone commit?',
-  snapshot: 'How long does a snapshot block the event loop?',
 };
-const collectsGarbage = ['bcache', 'bcache-rows', 'snapshot'];
+const collectsGarbage = ['bcache', 'bcache-rows'];
 
 const [name, ...options] = process.argv.slice(2);
 if (Object.hasOwn(benchmarks, name)) {

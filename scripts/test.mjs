@@ -90,8 +90,10 @@ if (process.argv.includes('--coverage')) {
 // Memory that is given back is overwritten at once, also in the programs that tests start (src/base/bytes/reused-memory.ts).
 process.env.OVERWRITE_REUSED_MEMORY = '1';
 
-// The gate always tests the same cases. The full run looks for new ones, and a failure prints its seed.
-process.env.PROPERTY_SEED ??= process.env.FULL_TESTS === '1' ? String(randomInt(2 ** 31)) : '1';
+// The gate always starts from the same seed. The full run looks for new cases, in properties and in simulations.
+process.env.PROPERTY_SEED ??= process.env.FULL_TESTS === '1' ? String(randomInt(2 ** 30)) : '1';
+if (process.env.PROPERTY_SEED !== '1')
+  console.log(`PROPERTY_SEED=${process.env.PROPERTY_SEED} repeats this run's seeds`);
 
 // Each process would otherwise strip the types of all its modules again.
 process.env.NODE_COMPILE_CACHE ??= join(root, 'node_modules/.cache/compiled');

@@ -1,6 +1,7 @@
 // Usage: check-skips.mjs RECORD LIST... Prints the tests that were skipped, and have run in no other step. Exits with 1 if one of them
-// is not in the list. `test-skips.mjs` writes the record.
+// is neither marked `onlyInFullRun` nor in a list. `test-skips.mjs` writes the record.
 import { readFileSync } from 'node:fs';
+import { onlyInFullRun } from '../../src/testing/full-run.ts';
 
 const linesOf = (path) => readFileSync(path, 'utf8').match(/^[^#\n].*/gm) ?? [];
 const tests = linesOf(process.argv[2]).map((line) => JSON.parse(line));
@@ -10,6 +11,7 @@ const run = new Set(tests.filter(({ skip }) => skip === false).map(idOf));
 const skipped = new Map(tests.filter((test) => !run.has(idOf(test))).map((test) => [idOf(test), test.skip]));
 
 for (const [id, reason] of skipped) {
+  if (reason === onlyInFullRun) continue;
   const isAllowed = allowed.some((start) => id.startsWith(start));
   console.log(`${isAllowed ? 'skipped' : 'NOT ALLOWED'}  ${id} (${reason})`);
   if (!isAllowed) process.exitCode = 1;

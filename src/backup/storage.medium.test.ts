@@ -40,7 +40,7 @@ async function started<Server extends S3Server>(t: TestContext, starting: Promis
 
 const real = (program: Parameters<typeof startRealS3>[0]) => ({
   start: () => startRealS3(program),
-  skip: !process.env[program] && `${program} is not set`,
+  skip: onlyInFullRun || (!process.env[program] && `${program} is not set`),
 });
 const servers = {
   'a folder': { start: folderServer, skip: false },
@@ -50,9 +50,7 @@ const servers = {
 };
 
 for (const [name, { start, skip }] of Object.entries(servers))
-  test(`${name} stores, lists and deletes objects, and lets one of many create a name`, {
-    skip: (name === 'SeaweedFS' && onlyInFullRun) || skip,
-  }, async (t) => {
+  test(`${name} stores, lists and deletes objects, and lets one of many create a name`, { skip }, async (t) => {
     const server = await started(t, start());
     const storage = open(server.url('a=b@c'));
     assert.equal(await storage.get('log/1'), undefined);

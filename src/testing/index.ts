@@ -34,6 +34,7 @@ export { spawnRedis, whyNoRedis } from './real-redis.ts';
 export { type S3Program, startRealS3 } from './real-s3.ts';
 export { checkRecordedReplies } from './recorded-replies.ts';
 export { conformanceDirectory, noConformanceData, onlyOnLinux } from './requirements.ts';
+export { type SeedOptions, seeds } from './seeds.ts';
 export { steadyClock } from './steady-clock.ts';
 export { temporaryDirectory } from './temporary-directory.ts';
 export { type Certificate, TestCa } from './test-ca.ts';

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
 import { test } from 'node:test';
 import { SeededRandom } from '#base';
+import { onlyInFullRun } from '#testing';
 import { createCache } from '../cache.ts';
 import { nextIsrCacheHandler } from './next.ts';
 
@@ -45,7 +46,7 @@ interface IncrementalCache {
 }
 
 test('Next.js treats the entries of this handler as those of its own', {
-  skip: nextDir === undefined && 'npm run interop -- next runs it',
+  skip: nextDir === undefined && (onlyInFullRun || 'npm run interop -- next runs it'),
 }, async () => {
   const require = createRequire(`${nextDir}/`);
   const { IncrementalCache: Cache } = require('next/dist/server/lib/incremental-cache/index.js') as {

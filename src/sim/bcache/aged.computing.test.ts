@@ -1,26 +1,25 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { onlyInFullRun, seedCount } from '#testing';
+import { onlyInFullRun, seeds } from '#testing';
 import { AgedPool, smallTable } from '../test/bcache-aged-pool.ts';
 import { openOf } from '../test/bcache-open.ts';
 import { bcacheWith } from './bundle.ts';
 import { runForgetting } from './forgetting.ts';
 import { hasReleased, releasedBcache } from './released.ts';
 
-for (const [story, seeds, name] of [
-  ['deploy', 2, 'a deployment of ten aged nodes under traffic loses no key, and each join takes at most two states'],
-  ['join', 4, 'a node that joins an aged node under traffic is ready with all keys'],
-  ['joinBeyondHistory', 2, 'a node that joins under more traffic than its history holds is ready with all keys'],
-  ['joinLater', 1, 'a new node takes no third state from a peer that joined two minutes earlier'],
-  ['handOver', 4, 'an aged node hands all keys over to a node that has been busy alone'],
-  ['handOverBeyondHistory', 2, 'an aged node hands all keys over to a node whose own writes exceed its history'],
-  ['catchUp', 3, 'an aged node that has missed more than the history gets all keys again'],
-  ['fill', 3, 'all aged nodes keep the result of a slow filler or update, unless its key has changed'],
+for (const [story, name] of [
+  ['deploy', 'a deployment of ten aged nodes under traffic loses no key, and each join takes at most two states'],
+  ['join', 'a node that joins an aged node under traffic is ready with all keys'],
+  ['joinBeyondHistory', 'a node that joins under more traffic than its history holds is ready with all keys'],
+  ['joinLater', 'a new node takes no third state from a peer that joined two minutes earlier'],
+  ['handOver', 'an aged node hands all keys over to a node that has been busy alone'],
+  ['handOverBeyondHistory', 'an aged node hands all keys over to a node whose own writes exceed its history'],
+  ['catchUp', 'an aged node that has missed more than the history gets all keys again'],
+  ['fill', 'all aged nodes keep the result of a slow filler or update, unless its key has changed'],
 ] as const)
   test(name, { skip: story === 'joinLater' && onlyInFullRun }, async () => {
     const open = openOf(await bcacheWith(smallTable));
-    for (let seed = 0; seed < seedCount(seeds); seed++)
-      assert.deepEqual(await new AgedPool(seed, open)[story](), [], `seed ${seed}`);
+    for (const seed of seeds()) assert.deepEqual(await new AgedPool(seed, open)[story](), [], `seed ${seed}`);
   });
 
 test('an aged pool of the released version upgrades under traffic without losing a key', {
@@ -28,7 +27,7 @@ test('an aged pool of the released version upgrades under traffic without losing
 }, async () => {
   const open = openOf(await bcacheWith(smallTable));
   const released = await releasedBcache();
-  for (let seed = 0; seed < seedCount(1); seed++)
+  for (const seed of seeds())
     assert.deepEqual(await new AgedPool(seed, open).deploy(released.createCache), [], `seed ${seed}`);
 });
 
@@ -60,7 +59,7 @@ for (const [bug, story, fault, ...changes] of [
   });
 
 test('a node that forgets its tombstones never takes an outdated value, on any network', () => {
-  for (let seed = 0; seed < seedCount(12); seed++) assert.deepEqual(runForgetting(seed), [], `seed ${seed}`);
+  for (const seed of seeds()) assert.deepEqual(runForgetting(seed), [], `seed ${seed}`);
 });
 
 for (const [bug, ...changes] of [

@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createCache } from '#bcache';
-import { onlyInFullRun, seedCount } from '#testing';
+import { onlyInFullRun, seeds } from '#testing';
 import { Deployment } from '../test/bcache-deployment.ts';
 import { bcacheWith } from './bundle.ts';
 import { hasReleased, releasedBcache } from './released.ts';
 
-for (const [story, seeds, name] of [
-  ['restart', 150, 'a rolling restart loses no key, with any lists of peers, slow nodes and unequal limits'],
-  ['grow', 50, 'a new node is ready with all keys that fit it, whichever peer answers first'],
-  ['fill', 3, 'with failing fillers, 20 nodes have a value or their own error after three fills'],
+for (const [story, name] of [
+  ['restart', 'a rolling restart loses no key, with any lists of peers, slow nodes and unequal limits'],
+  ['grow', 'a new node is ready with all keys that fit it, whichever peer answers first'],
+  ['fill', 'with failing fillers, 20 nodes have a value or their own error after three fills'],
 ] as const)
   test(name, async () => {
-    for (let seed = 0; seed < seedCount(seeds); seed++)
+    for (const seed of seeds({ shares: 3 }))
       assert.deepEqual(await new Deployment(seed, createCache)[story](), [], `seed ${seed}`);
   });
 
@@ -25,7 +25,7 @@ test('a pool of the released version upgrades node by node without losing a key'
   skip: !hasReleased() && 'the released version is not in the history of this clone: run git fetch --unshallow',
 }, async () => {
   const released = await releasedBcache();
-  for (let seed = 0; seed < seedCount(15); seed++)
+  for (const seed of seeds({ shares: 3 }))
     assert.deepEqual(await new Deployment(seed, createCache).restart(released.createCache), [], `seed ${seed}`);
 });
 

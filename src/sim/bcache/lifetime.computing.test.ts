@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { AsyncNamespace, Cache } from '#bcache';
-import { onlyInFullRun, seedCount } from '#testing';
+import { onlyInFullRun, seeds } from '#testing';
 import { smallTable } from '../test/bcache-aged-pool.ts';
 import { type Incident, Lifetime } from '../test/bcache-lifetime.ts';
 import { openOf } from '../test/bcache-open.ts';
@@ -25,7 +25,7 @@ test('an aged pool that serves every public method keeps exactly its keys throug
     ...methodsOf(Cache.prototype),
     ...methodsOf(AsyncNamespace.prototype).map((name) => `async.${name}`),
   ];
-  for (let seed = 0; seed < seedCount(1); seed++) {
+  for (const seed of seeds()) {
     const pool = new Lifetime(seed, open);
     const { checked, ...deviations } = await pool.run(['kill', 'restart', 'kill']);
     assert.ok(checked > 1_000);
@@ -43,7 +43,7 @@ test('an aged pool that serves every public method keeps exactly its keys throug
 
 test('under kills and pauses, keys are lost or return only in the documented exceptions', async (t) => {
   const open = openOf(await bcacheWith(smallTable));
-  for (let seed = 0; seed < seedCount(12, 1); seed++) {
+  for (const seed of seeds()) {
     const outcome = await new Lifetime(seed, open, 2_000).run(mixed);
     t.diagnostic(`seed ${seed}: ${JSON.stringify(outcome)}`);
     assert.deepEqual([outcome.returned, outcome.lost], [0, 0], `seed ${seed}`);

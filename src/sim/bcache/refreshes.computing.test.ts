@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createCache } from '#bcache';
-import { onlyInFullRun, seedCount } from '#testing';
+import { onlyInFullRun, seeds } from '#testing';
 import { Refreshes } from '../test/bcache-refreshes.ts';
 import { bcacheWith } from './bundle.ts';
 
 test('after fills, forced refreshes, deletions and slow writes, no node and no store keeps an old row', async () => {
-  for (let seed = 0; seed < seedCount(20); seed++)
-    assert.deepEqual(await new Refreshes(seed, createCache).run(), [], `seed ${seed}`);
+  for (const seed of seeds()) assert.deepEqual(await new Refreshes(seed, createCache).run(), [], `seed ${seed}`);
 });
 
 for (const [bug, right, wrong] of [

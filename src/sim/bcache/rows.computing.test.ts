@@ -1,24 +1,24 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createCache } from '#bcache';
-import { onlyInFullRun, seedCount } from '#testing';
+import { onlyInFullRun, seeds } from '#testing';
 import { Invalidations } from '../test/bcache-invalidations.ts';
 import { Rows } from '../test/bcache-rows.ts';
 import { bcacheWith } from './bundle.ts';
 import { hasReleased, releasedBcache } from './released.ts';
 
 test('no read returns an old row after a confirmed invalidation, despite delays and skewed clocks', async () => {
-  for (let seed = 0; seed < seedCount(200, 10); seed++)
+  for (const seed of seeds({ shares: 3 }))
     assert.deepEqual(await new Invalidations(seed, createCache).run(), [], `seed ${seed}`);
 });
 
 test('a marked set leaves no old row either', async () => {
-  for (let seed = 0; seed < seedCount(200, 10); seed++)
+  for (const seed of seeds({ shares: 3 }))
     assert.deepEqual(await new Invalidations(seed, createCache, { usesMarks: true }).run(), [], `seed ${seed}`);
 });
 
 test('with a conditional store, no fault leaves an older row or loses a value that was set', async () => {
-  for (let seed = 0; seed < seedCount(500, 20); seed++)
+  for (const seed of seeds({ shares: 3 }))
     assert.deepEqual(await new Rows(seed, { create: createCache }).run(), [], `seed ${seed}`);
 });
 
@@ -26,9 +26,9 @@ test('nodes of 0.13.0 share the rows and the store during a rolling deployment a
   skip: !hasReleased() && 'the released version is not in the history of this clone: run git fetch --unshallow',
 }, async () => {
   const { createCache: released } = await releasedBcache();
-  for (let seed = 0; seed < seedCount(40, 4); seed++) {
-    const store = seed % 2 === 0 ? 'conditional' : 'plain';
-    assert.deepEqual(await new Rows(seed, { create: createCache, released, store }).run(), [], `seed ${seed}`);
+  for (const seed of seeds({ shares: 3 })) {
+    for (const store of ['conditional', 'plain'] as const)
+      assert.deepEqual(await new Rows(seed, { create: createCache, released, store }).run(), [], `seed ${seed}`);
     assert.deepEqual(await new Invalidations(seed, createCache, { released }).run(), [], `seed ${seed}`);
     const withMarks = new Invalidations(seed, createCache, { released, usesMarks: true });
     assert.deepEqual(await withMarks.run(), [], `seed ${seed}`);

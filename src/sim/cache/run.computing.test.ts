@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { recencyEvictionLevel } from '#protocol';
-import { onlyInFullRun, seedCount } from '#testing';
+import { onlyInFullRun } from '#testing';
+import { explore } from '../test/runs.ts';
 import { cacheMutations } from './replica.ts';
 import { simulateCache } from './run.ts';
 
@@ -11,19 +12,20 @@ for (const eviction of policies)
   test(`${eviction}: three replicas with random writes and expiry have equal states at equal indexes, also after a snapshot and a power failure`, {
     skip: eviction === 'sieve' && onlyInFullRun,
   }, async () => {
-    for (let seed = 1; seed <= seedCount(2); seed++) {
+    const run = async (seed: number) => {
       const result = await simulateCache({ seed, eviction });
       assert.equal(result.violation, undefined, `seed ${seed}: ${result.violation?.message}`);
-      // Each replica must have had the events that this run is meant to test.
-      assert.ok(result.snapshots >= 1, `seed ${seed} installs no snapshot`);
-      for (const [at] of result.compared.entries()) {
-        assert.equal(result.levels[at], recencyEvictionLevel);
-        assert.ok(result.expirations[at]! > 100, `seed ${seed}: ${result.expirations} expired`);
-        if (eviction === 'none') assert.equal(result.evictions[at], 0);
-        else assert.ok(result.evictions[at]! > 100, `seed ${seed}: ${result.evictions} were evicted`);
-      }
-      assert.ok(Math.min(...result.compared) > 50, `seed ${seed}: ${result.compared} states were compared`);
-    }
+      for (const level of result.levels) assert.equal(level, recencyEvictionLevel, `seed ${seed}`);
+      if (eviction === 'none') assert.equal(Math.max(...result.evictions), 0, `seed ${seed}`);
+      return result;
+    };
+    await explore(run, {
+      'a run with a snapshot, in which each replica expires, evicts and is compared often': (result) =>
+        result.snapshots >= 1 &&
+        Math.min(...result.expirations) > 100 &&
+        (eviction === 'none' || Math.min(...result.evictions) > 100) &&
+        Math.min(...result.compared) > 50,
+    });
   });
 
 for (const mutation of cacheMutations)

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seedCount } from '#testing';
+import { seeds } from '#testing';
 import { clientEpisodes, simulateClient } from './run.ts';
 
 for (const episode of Object.keys(clientEpisodes))
   test(`the client copes with ${episode}`, async () => {
-    for (let seed = 1; seed <= seedCount(300, episode === 'a bad node' ? 24 : 8); seed++) {
+    for (const seed of seeds({ shares: episode === 'a bad node' ? 3 : 1 })) {
       const { violation } = await simulateClient({ seed, episode });
       assert.equal(violation?.message, undefined, `seed ${seed}: ${violation?.message}`);
     }

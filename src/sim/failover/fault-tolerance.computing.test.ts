@@ -1,17 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isFullRun, onlyInFullRun, seedCount } from '#testing';
-import { apart } from '../test/runs.ts';
+import { onlyInFullRun, seeds } from '#testing';
+import { holdEpisode, holdFailover } from '../test/runs.ts';
 import { type Case, enumerate } from './choices.ts';
 
 /** Tries each combination of victims. Returns the promised number of failures. */
 async function promised(seed: number, state: Case = {}): Promise<number> {
   let figure = 0;
   await enumerate(async (given) => {
-    const { violation, choices, summary } = await apart('simulateFailover', { seed, episode: 'promise', case: given });
-    const text = Object.entries(given).map((choice) => choice.join('='));
-    const replay = `npm run sim -- --backups --episode promise --case '${text}' --from ${seed} --seeds 1`;
-    assert.equal(violation, undefined, `${violation?.message}; replay: ${replay}`);
+    const { choices, summary } = await holdFailover(seed, 'promise', given);
     figure = [0, 1, 2].find((count) => summary.counts.has(`promises ${count}`))!;
     return choices.filter(({ name }) => name === 'victims');
   }, state);
@@ -19,7 +16,7 @@ async function promised(seed: number, state: Case = {}): Promise<number> {
 }
 
 test('a generated cluster survives as many failures as its status promises, in each combination', async () => {
-  for (let seed = 1; seed <= seedCount(500, 3); seed++) await promised(seed);
+  for (const seed of seeds({ shares: 10 })) await promised(seed);
 });
 
 /** These states have many combinations of victims, or long runs. */
@@ -48,65 +45,19 @@ for (const [state, figure] of [
   });
 
 for (const episode of ['separate backups', 'return after a takeover'])
-  test(`the cluster does not split in the episode "${episode}"`, async () => {
-    let seed = 0;
-    for (let left = seedCount(10, 1); left > 0; left--)
-      await enumerate(async (given) => {
-        const { violation, choices } = await apart('simulateFailover', { seed: ++seed, episode, case: given });
-        assert.equal(violation, undefined, `${violation?.message}; seed ${seed} of ${JSON.stringify(given)}`);
-        const varied = choices.filter(({ name }) => !['readsAtLease', 'database', 'protocol'].includes(name));
-        // In the gate, the seed makes the earlier choices, which describe the site.
-        return isFullRun ? varied : varied.slice(-2);
-      });
-  });
+  test(`the cluster does not split in the episode "${episode}"`, () => holdEpisode(episode));
 
-for (const fault of [
-  'full log',
-  'full volume',
-  'slow',
-  'hung',
-  ...(isFullRun ? ['slow and busy', 'slow machine'] : []),
-])
-  test(`the health signals agree with real requests for the disk fault "${fault}"`, async () => {
-    let seed = 0;
-    const play = async (given: Case) => {
-      const { violation, choices } = await apart('simulateFailover', {
-        seed: ++seed,
-        episode: 'disk faults',
-        case: given,
-      });
-      assert.equal(violation, undefined, `${violation?.message}; seed ${seed} of ${JSON.stringify(given)}`);
-      return choices.filter(({ name }) => ['size', 'extent', 'role'].includes(name));
-    };
-    for (let left = seedCount(10, 1); left > 0; left--) await enumerate(play, { fault });
-  });
+for (const fault of ['full log', 'full volume', 'slow', 'hung', 'slow and busy', 'slow machine'])
+  test(
+    `the health signals agree with real requests for the disk fault "${fault}"`,
+    {
+      skip: fault.startsWith('slow ') && onlyInFullRun,
+    },
+    () => holdEpisode('disk faults', { fault }, {}, 2),
+  );
 
-test('a server that cannot serve sends its clients away if, and only if, other nodes can', async () => {
-  let seed = 0;
-  const varied = isFullRun ? ['fault', 'kind', 'role', 'size'] : ['fault'];
-  const play = async (given: Case) => {
-    const { violation, choices } = await apart('simulateFailover', {
-      seed: ++seed,
-      episode: 'failed node',
-      case: given,
-    });
-    assert.equal(violation, undefined, `${violation?.message}; seed ${seed} of ${JSON.stringify(given)}`);
-    return choices.filter(({ name }) => varied.includes(name));
-  };
-  for (let left = seedCount(2, 1); left > 0; left--) await enumerate(play, isFullRun ? {} : { kind: 'server' });
-  await play({ kind: 'embedded', fault: 'hung disk', role: 'follower' });
-});
+test('a server that cannot serve sends its clients away if, and only if, other nodes can', () =>
+  holdEpisode('failed node', {}, {}, 5));
 
-test('a write that its client has abandoned never undoes a newer one, wherever it waits', async () => {
-  let seed = 0;
-  const play = async (given: Case) => {
-    const { violation, choices } = await apart('simulateFailover', {
-      seed: ++seed,
-      episode: 'abandoned writes',
-      case: given,
-    });
-    assert.equal(violation, undefined, `${violation?.message}; seed ${seed} of ${JSON.stringify(given)}`);
-    return choices.filter(({ name }) => (isFullRun ? ['place', 'write', 'role'] : ['place']).includes(name));
-  };
-  for (let left = seedCount(10, 1); left > 0; left--) await enumerate(play, {});
-});
+test('a write that its client has abandoned never undoes a newer one, wherever it waits', () =>
+  holdEpisode('abandoned writes', {}, {}, 3));

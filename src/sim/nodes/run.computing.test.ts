@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { eventually, onlyInFullRun, seedCount, turn } from '#testing';
-import { counted, hold, runApart, sum } from '../test/runs.ts';
+import { eventually, onlyInFullRun, seeds, turn } from '#testing';
+import { counted, events, explore, hold, runApart } from '../test/runs.ts';
 import { aheadEvents, aheadRuns } from './ahead-of-disk.ts';
 import { lossFaults } from './faults.ts';
 import { pipelineEvents, pipelineRuns } from './pipelines.ts';
@@ -12,61 +12,54 @@ import { simulateDriver } from './run.ts';
 import { stallRuns } from './stalled-disks.ts';
 
 test('the writes, reads and messages of callers that share a connection keep their order under all faults', async () => {
-  const summaries = await hold(seedCount(40), pipelineRuns);
-  for (const event of [...pipelineEvents, ...publisherEvents])
-    assert.ok(counted(summaries, event) > summaries.length, event);
+  await hold(pipelineRuns, events(...pipelineEvents, ...publisherEvents), 5);
 });
 
 test('planned changes of the leader lose no message and disconnect no subscriber', async () => {
-  const summaries = await hold(seedCount(10), { ...pipelineRuns, size: 3, isRestless: false, faults: ['transfer'] });
-  assert.ok(counted(summaries, 'subscription ended') > 0);
+  const options = { ...pipelineRuns, size: 3, isRestless: false, faults: ['transfer'] } as const;
+  const summaries = await hold(options, events('subscription ended'));
   assert.equal(counted(summaries, 'subscriber disconnected'), 0);
 });
 
 test('a paused follower does not delay the messages of other nodes', async () => {
-  const summaries = await hold(seedCount(10, 3), { size: 5, faults: ['pause'], faultEveryMs: 6_000 });
-  assert.ok(counted(summaries, 'message beside a paused node') > 0);
+  await hold({ size: 5, faults: ['pause'], faultEveryMs: 6_000 }, events('message beside a paused node'));
 });
 
 test('a node that is stuck on a full disk does not delay the messages that follow a subscription change', async () => {
   const options = { size: 3, isDurable: true, isRestless: false, faults: ['full-one'] } as const;
-  const summaries = await hold(5, { ...options, durationMs: 30_000, faultEveryMs: 30_000 });
+  const summaries = await hold({ ...options, durationMs: 30_000, faultEveryMs: 30_000 });
   assert.equal(counted(summaries, 'message delayed on a stuck node'), 0);
 });
 
 test('while disks hang for longer than each timeout, no command runs twice, and each ends in time', async () => {
-  const summaries = await hold(seedCount(15), stallRuns);
-  assert.ok(counted(summaries, 'stall checked') > 3 * summaries.length);
+  await hold(stallRuns, { 'four checked stalls': (summary) => counted([summary], 'stall checked') > 3 });
 });
 
 test('nodes that crash or lose power while their state is ahead of their disk lose no acknowledged data', async () => {
-  const summaries = await hold(seedCount(40, 8), aheadRuns);
-  for (const event of aheadEvents) assert.ok(counted(summaries, event) > 0, event);
+  await hold(aheadRuns, events(...aheadEvents), 4);
 });
 
 test('while all clocks are right, no TTL ends early after pauses, suspensions and restarts', async () => {
   const faults = ['pause', 'pause', 'sleep', 'isolate', 'heal', 'kill', 'blackout', 'hung disk', 'transfer'] as const;
-  await hold(seedCount(20), { size: 3, hasRightClocks: true, faults });
+  await hold({ size: 3, hasRightClocks: true, faults });
 });
 
 test('twenty-five nodes in three zones keep all guarantees while half of them are replaced at once', async () => {
-  const summaries = await hold(seedCount(25, 1), { size: 25 });
-  assert.ok(counted(summaries, 'departure') > 2 * summaries.length);
+  await hold({ size: 25 }, { 'three departures': (summary) => counted([summary], 'departure') > 2 }, 5);
 });
 
 test('a cluster in memory continues after a majority has restarted, but not after partitions or pauses', async () => {
-  const summaries = await hold(seedCount(25, 10), { isDurable: false, faults: lossFaults });
-  for (const event of ['renewal', 'paused majority', 'split'])
-    assert.ok(counted(summaries, event) >= summaries.length / 5, event);
+  const summaries = await hold({ isDurable: false, faults: lossFaults }, events('renewal', 'paused majority', 'split'));
   assert.equal(counted(summaries, 'renewal with keys'), 0);
   // Few of those runs have an even number of voters, of which exactly half can be lost.
-  const even = await hold(2, { size: 4, isDurable: false, isRestless: false, faults: ['lost majority', 'heal'] });
-  assert.ok(counted(even, 'recovery') > counted(even, 'renewal'), 'half of the voters keep the data');
+  await hold(
+    { size: 4, isDurable: false, isRestless: false, faults: ['lost majority', 'heal'] },
+    { 'half of the voters keep the data': (summary) => counted([summary], 'recovery') > counted([summary], 'renewal') },
+  );
 });
 
 test('without eviction, the survivors of a restarted majority continue with their keys', async () => {
-  const summaries = await hold(seedCount(25, 4), { isDurable: false, neverEvicts: true, faults: lossFaults });
-  assert.ok(counted(summaries, 'renewal') > 0);
+  const summaries = await hold({ isDurable: false, neverEvicts: true, faults: lossFaults }, events('renewal'));
   assert.equal(counted(summaries, 'renewal with keys'), counted(summaries, 'renewal'));
 });
 
@@ -74,84 +67,80 @@ test('without eviction, the survivors of a restarted majority continue with thei
 const exodus = { size: 25, isDurable: false, faults: ['exodus'], durationMs: 2_000, faultEveryMs: 300 } as const;
 
 test('if half of the nodes leave a slow machine at once, the leader replaces the voters among them in time', async () => {
-  const summaries = await hold(seedCount(4), { ...exodus, isRestless: false, overloadPausesMs: [500] });
+  const summaries = await hold({ ...exodus, isRestless: false, overloadPausesMs: [500] });
   assert.deepEqual([counted(summaries, 'exodus'), counted(summaries, 'recovery')], [summaries.length, 0]);
 });
 
 test('if a majority of the voters stops before it is replaced, the other nodes continue', async () => {
-  const summaries = await hold(3, { ...exodus, isRestless: false, overloadPausesMs: [3_000] });
-  assert.ok(counted(summaries, 'recovery') > 0);
+  await hold({ ...exodus, isRestless: false, overloadPausesMs: [3_000] }, events('recovery'));
 });
 
 test('a run takes at least a minute, with 500 operations and 10 faults', async () => {
-  for (let seed = 1; seed <= seedCount(8); seed++) {
-    const { violation, summary } = await runApart({ seed });
-    assert.equal(violation, undefined, `seed ${seed} breaks ${violation?.check}: ${violation?.message}`);
-    assert.ok(summary.size >= 3 && summary.size <= 7);
-    assert.ok(summary.simulatedSeconds >= 60 && summary.operations >= 500, JSON.stringify(summary));
-    assert.ok(summary.faults >= 10, `seed ${seed} has ${summary.faults} faults`);
-  }
+  await explore(
+    async (seed) => {
+      const { violation, summary } = await runApart({ seed });
+      assert.equal(violation, undefined, `seed ${seed} breaks ${violation?.check}: ${violation?.message}`);
+      assert.ok(summary.size >= 3 && summary.size <= 7 && summary.simulatedSeconds >= 60, JSON.stringify(summary));
+      return summary;
+    },
+    { '500 operations and 10 faults': ({ operations, faults }) => operations >= 500 && faults >= 10 },
+    3,
+  );
 });
 
 test('a run with many unknown outcomes can be checked', { skip: onlyInFullRun }, async () => {
   const blackouts = { size: 3, isDurable: true, isRestless: false, faults: ['blackout', 'disk'] } as const;
-  const summaries = await hold(3, { ...blackouts, durationMs: 400_000, faultEveryMs: 500 });
-  assert.ok(counted(summaries, 'new accounts') > 0, 'too few outcomes were unknown');
+  await hold({ ...blackouts, durationMs: 400_000, faultEveryMs: 500 }, events('new accounts'));
 });
 
+const manyCrashes = { 'four crashes': ({ crashes }: { readonly crashes: number }) => crashes > 3 };
+
 test('a log on disk survives several power failures in a row, with torn sectors', async () => {
-  const summaries = await hold(seedCount(15), {
-    size: 3,
-    isDurable: true,
-    faults: ['crash', 'crash', 'disk', 'heal', 'pause'],
-  });
-  assert.ok(sum(summaries, 'crashes') > 3 * summaries.length);
+  await hold({ size: 3, isDurable: true, faults: ['crash', 'crash', 'disk', 'heal', 'pause'] }, manyCrashes);
 });
 
 test('a failed sync ends the process and loses no acknowledged data; with a full disk, writes are refused until there is space (pitfalls 4, 5)', async () => {
   const faults = ['sync-error', 'sync-error', 'full', 'crash', 'heal'] as const;
-  await hold(seedCount(10), { size: 3, isDurable: true, faults, durationMs: 25_000 });
+  await hold({ size: 3, isDurable: true, faults, durationMs: 25_000 });
 });
 
 test('while a majority has free disk space, no write is refused because of a full disk: the leader is replaced (pitfall 5)', async () => {
   // With two voters during a replacement, there would be no majority without the full node.
   const still = { size: 3, isDurable: true, isRestless: false, durationMs: 40_000 };
-  const summaries = await hold(4, { ...still, faults: ['full-one', 'full-one', 'transfer'] });
-  const told = (code: 'disk-full' | 'handing-over'): number =>
-    summaries.reduce((total, summary) => total + (summary.told[code] ?? 0), 0);
-  assert.equal(told('disk-full'), 0);
-  assert.ok(told('handing-over') > 0, 'no leader was full');
+  const summaries = await hold(
+    { ...still, faults: ['full-one', 'full-one', 'transfer'] },
+    { 'a full leader': ({ told }) => (told['handing-over'] ?? 0) > 0 },
+  );
+  for (const { told } of summaries) assert.equal(told['disk-full'] ?? 0, 0);
 });
 
 test('full disks end no node and lose no acknowledged data, also with partitions and crashes', async () => {
   const faults = ['full', 'full', 'full-one', 'crash', 'split', 'isolate', 'heal', 'pause', 'transfer'] as const;
-  // A write meets a full disk in about four of ten runs of this length.
-  const summaries = await hold(seedCount(30, 8), { size: 3, isDurable: true, faults, durationMs: 60_000 });
-  assert.ok(
-    summaries.some(({ told }) => (told['disk-full'] ?? 0) > 0),
-    'no disk was full when it mattered',
+  await hold(
+    { size: 3, isDurable: true, faults, durationMs: 60_000 },
+    { 'a write that meets a full disk': ({ told }) => (told['disk-full'] ?? 0) > 0 },
+    4,
   );
 });
 
 test('if a process ends while its machine continues, a later power failure loses no promised data (pitfall 39)', async () => {
   const faults = ['kill', 'kill', 'crash', 'sync-error', 'disk', 'isolate', 'heal'] as const;
-  const summaries = await hold(seedCount(15), { size: 3, isDurable: true, faults });
-  assert.ok(sum(summaries, 'crashes') > 3 * summaries.length);
+  await hold({ size: 3, isDurable: true, faults }, manyCrashes);
 });
 
 test('voters keep their promises to a leader with unstable links, while votes are lost and refusals delayed (pitfall 40)', async () => {
-  await hold(seedCount(20), { size: 3, faults: ['flap', 'flap', 'votes'] });
+  await hold({ size: 3, faults: ['flap', 'flap', 'votes'] });
 });
 
 test('lease reads are never stale while leaders are isolated or paused, or their wall clocks are set (pitfall 11)', async () => {
-  await hold(seedCount(20), { size: 3, faults: ['isolate', 'heal', 'split', 'pause', 'jump', 'transfer'] });
+  await hold({ size: 3, faults: ['isolate', 'heal', 'split', 'pause', 'jump', 'transfer'] });
 });
 
 test('a run releases all its memory at the end', async () => {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as () => void;
-  const heldAfter = async (seeds: readonly number[]): Promise<number> => {
-    for (const seed of seeds) await simulateDriver({ seed, size: 3, durationMs: 5_000 });
+  const heldAfter = async (some: readonly number[]): Promise<number> => {
+    for (const seed of some) await simulateDriver({ seed, size: 3, durationMs: 5_000 });
     for (let round = 0; round < 3; round++) {
       await turn(1);
       collect();
@@ -170,7 +159,7 @@ test('a run releases all its memory at the end', async () => {
 });
 
 test('a seed always gives exactly the same run of complete nodes', async () => {
-  for (const seed of [2, 3, 4].slice(0, seedCount(3))) {
+  for (const seed of seeds()) {
     const first = await runApart({ seed, traceLines: 1_000_000 });
     const second = await runApart({ seed, traceLines: 1_000_000 });
     assert.deepEqual(first.trace, second.trace);

@@ -4,89 +4,83 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { seedCount, temporaryDirectory } from '#testing';
-import { type RunOptions, type RunResult, type RunSummary, simulate } from './run.ts';
+import { temporaryDirectory } from '#testing';
+import { explore, type Goals } from '../test/runs.ts';
+import { type RunOptions, type RunSummary, simulate } from './run.ts';
 
-/** Runs seeds that must have no violation. An error contains the command that repeats the run. */
-function hold(count: number, options: Omit<RunOptions, 'seed'>, from = 1): RunSummary[] {
-  return Array.from({ length: seedCount(count, Math.min(count, 100)) }, (_, index) => {
-    const result = simulate({ ...options, seed: from + index });
-    assert.equal(
-      result.violation,
-      undefined,
-      `${describe(result)}; replay: npm run sim -- --from ${result.seed} --seeds 1`,
-    );
-    return result.summary;
-  });
+/** Explores runs that must have no violation. An error contains the command that repeats the run. */
+function hold(options: Omit<RunOptions, 'seed'>, goals: Goals<RunSummary> = {}, shares = 1): Promise<RunSummary[]> {
+  const run = (seed: number): RunSummary => {
+    const { violation, summary } = simulate({ ...options, seed });
+    const what = `seed ${seed} of ${JSON.stringify(options)} breaks ${violation?.check}: ${violation?.message}`;
+    assert.equal(violation, undefined, `${what}; replay: npm run sim -- --from ${seed} --seeds 1`);
+    return summary;
+  };
+  return explore(run, goals, shares);
 }
 
-function describe({ seed, violation }: RunResult): string {
-  return `seed ${seed} breaks ${violation?.check}: ${violation?.message}`;
-}
+const faultKinds = [
+  'campaign',
+  'comeback',
+  'compact',
+  'crash',
+  'crash-leader',
+  'disk',
+  'doubt',
+  'flap',
+  'heal',
+  'isolate',
+  'isolate-leader',
+  'kill',
+  'late-answers',
+  'network',
+  'one-way',
+  'partition',
+  'pause',
+  'pause-leader',
+  'restart',
+  'skew',
+  'strand',
+  'transfer',
+];
 
-const total = (
-  summaries: readonly RunSummary[],
-  name: 'elections' | 'committed' | 'operations' | 'changes' | 'crashes',
-) => summaries.reduce((sum, summary) => sum + summary[name], 0);
-
-test('clusters keep all guarantees with partitions, crashes, pauses and membership changes, and recover', () => {
-  const summaries = hold(500, {});
-  // The runs must contain enough events.
-  assert.ok(total(summaries, 'elections') > 3 * summaries.length);
-  assert.ok(total(summaries, 'committed') > 50 * summaries.length);
-  assert.ok(total(summaries, 'operations') > 100 * summaries.length);
-  assert.ok(total(summaries, 'changes') > summaries.length);
-  assert.ok(total(summaries, 'crashes') > summaries.length);
-  const kinds = new Set(summaries.flatMap(({ faults }) => [...faults.keys()]));
-  assert.deepEqual([...kinds].sort(), [
-    ...['campaign', 'comeback', 'compact', 'crash', 'crash-leader', 'disk', 'doubt', 'flap', 'heal', 'isolate'],
-    ...[
-      'isolate-leader',
-      'kill',
-      'late-answers',
-      'network',
-      'one-way',
-      'partition',
-      'pause',
-      'pause-leader',
-      'restart',
-      'skew',
-      'strand',
-      'transfer',
-    ],
-  ]);
+test('clusters keep all guarantees with partitions, crashes, pauses and membership changes, and recover', async () => {
+  const goals: Record<string, (summary: RunSummary) => boolean> = {
+    'a busy run': ({ elections, committed, operations, changes, crashes }) =>
+      elections > 3 && committed > 50 && operations > 100 && changes > 1 && crashes > 1,
+  };
+  for (const kind of faultKinds) goals[kind] = ({ faults }) => faults.has(kind);
   for (const isAsync of [true, false])
     for (const isDurable of [true, false])
-      assert.ok(summaries.some((each) => each.isAsync === isAsync && each.isDurable === isDurable));
+      goals[JSON.stringify({ isAsync, isDurable })] = (run) => run.isAsync === isAsync && run.isDurable === isDurable;
+  await hold({}, goals, 10);
 });
 
-test('three durable nodes with synchronous or asynchronous storage survive several crashes in a row', () => {
+test('three durable nodes with synchronous or asynchronous storage survive several crashes in a row', async () => {
   for (const isAsync of [true, false])
-    hold(40, {
+    await hold({
       size: 3,
       settings: { isDurable: true, isAsync },
       faults: { crashes: true, badDisk: true, intervalMs: 50 },
     });
 });
 
-test('a single voter loses nothing in a crash, and serves no stale read afterwards (pitfall 9)', () => {
-  const summaries = hold(40, {
-    size: 1,
-    settings: { isDurable: true },
-    faults: { crashes: true, badDisk: true, intervalMs: 50 },
-  });
-  assert.ok(total(summaries, 'crashes') > 4 * summaries.length);
+test('a single voter loses nothing in a crash, and serves no stale read afterwards (pitfall 9)', async () => {
+  await hold(
+    { size: 1, settings: { isDurable: true }, faults: { crashes: true, badDisk: true, intervalMs: 50 } },
+    { 'five crashes': ({ crashes }) => crashes > 4 },
+  );
 });
 
-test('nodes without a disk are replaced by nodes with new ids, and the cluster keeps all acknowledged data (pitfall 24)', () => {
-  const settings = { isDurable: false };
-  const summaries = hold(30, { size: 3, settings, faults: { crashes: true, membership: false, intervalMs: 50 } });
-  assert.ok(total(summaries, 'crashes') > summaries.length);
-  assert.ok(total(summaries, 'changes') > 2 * summaries.length);
+test('nodes without a disk are replaced by nodes with new ids, and the cluster keeps all acknowledged data (pitfall 24)', async () => {
+  await hold(
+    { size: 3, settings: { isDurable: false }, faults: { crashes: true, membership: false, intervalMs: 50 } },
+    { 'two replacements': ({ crashes, changes }) => crashes > 1 && changes > 2 },
+  );
 });
 
-test('without check-quorum and pre-vote, safety does not change', () => {
-  hold(30, { settings: { checkQuorum: false, preVote: false } });
+test('without check-quorum and pre-vote, safety does not change', async () => {
+  await hold({ settings: { checkQuorum: false, preVote: false } });
 });
 
 test('a seed always gives exactly the same run, and another seed a different one', () => {

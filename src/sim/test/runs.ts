@@ -1,10 +1,15 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { isMainThread, parentPort, Worker } from 'node:worker_threads';
+import { seeds } from '#testing';
+import type { Case } from '../failover/choices.ts';
 import type * as sim from '../index.ts';
 import type { DriverRunOptions, DriverRunResult } from '../nodes/options.ts';
 
 type Simulations = Pick<typeof sim, 'simulateCapacity' | 'simulateDeployment' | 'simulateDriver' | 'simulateFailover'>;
+
+type DriverSummary = DriverRunResult['summary'];
+type FailoverResult = Awaited<ReturnType<Simulations['simulateFailover']>>;
 
 /** The common options of several runs, and their seeds. */
 interface Runs {
@@ -36,39 +41,77 @@ export async function apart<Name extends keyof Simulations>(
 export const runApart = (options: DriverRunOptions): Promise<DriverRunResult> => apart('simulateDriver', options);
 
 /** Runs the seeds one after the other in a separate thread. */
-export async function* runsApart({ seeds, options }: Runs): AsyncGenerator<DriverRunResult, void, undefined> {
-  for (const seed of seeds) yield await runApart({ ...options, seed });
+export async function* runsApart(runs: Runs): AsyncGenerator<DriverRunResult, void, undefined> {
+  for (const seed of runs.seeds) yield await runApart({ ...runs.options, seed });
 }
 
 /** These runs are shorter than the default and have more faults, because there are many of them. */
 const short = { durationMs: 15_000, faultEveryMs: 1_000 };
 
-/** Runs seeds that must have no violation. An error contains the command that repeats the run. */
-export async function hold(
-  count: number,
-  options: Omit<DriverRunOptions, 'seed'> = {},
-): Promise<DriverRunResult['summary'][]> {
-  const summaries: DriverRunResult['summary'][] = [];
-  const seeds = Array.from({ length: count }, (_, at) => at + 1);
-  for await (const { seed, violation, summary } of runsApart({ seeds, options: { ...short, ...options } })) {
-    const what = `seed ${seed} breaks ${violation?.check}: ${violation?.message}`;
-    assert.equal(
-      violation,
-      undefined,
-      `${what}; replay: npm run sim -- --driver --options '${JSON.stringify({ ...short, ...options })}' --from ${seed} --seeds 1`,
-    );
-    assert.equal(summary.counts.get('not judged'), undefined, `seed ${seed}`);
-    summaries.push(summary);
-  }
+/** Situations that a test is meant to cover, by name. At least one run must reach each of them. */
+export type Goals<Summary> = Readonly<Record<string, (summary: Summary) => boolean>>;
+
+/** Returns the goals that each of these events happens. */
+export function events(...names: readonly string[]): Goals<{ readonly counts: ReadonlyMap<string, number> }> {
+  return Object.fromEntries(names.map((name) => [name, ({ counts }) => (counts.get(name) ?? 0) > 0]));
+}
+
+/** Calls `run` with seeds until the goals are reached and the time of `shares` is used. Returns all summaries. */
+export async function explore<Summary>(
+  run: (seed: number) => Promise<Summary> | Summary,
+  goals: Goals<NoInfer<Summary>> = {},
+  shares = 1,
+): Promise<Summary[]> {
+  const summaries: Summary[] = [];
+  const missing = (): string[] => Object.keys(goals).filter((name) => !summaries.some(goals[name]!));
+  for (const seed of seeds({ shares, missing })) summaries.push(await run(seed));
   return summaries;
 }
 
-export const sum = (
-  summaries: readonly DriverRunResult['summary'][],
-  name: 'operations' | 'crashes' | 'changes',
-): number => summaries.reduce((total, summary) => total + summary[name], 0);
+/** Runs one seed of complete nodes, which must have no violation. An error contains the command that repeats the run. */
+export async function holdSeed(seed: number, given: Omit<DriverRunOptions, 'seed'>): Promise<DriverSummary> {
+  const options = { ...short, ...given };
+  const { violation, summary } = await runApart({ ...options, seed });
+  const replay = `npm run sim -- --driver --options '${JSON.stringify(options)}' --from ${seed} --seeds 1`;
+  assert.equal(
+    violation,
+    undefined,
+    `seed ${seed} breaks ${violation?.check}: ${violation?.message}; replay: ${replay}`,
+  );
+  assert.equal(summary.counts.get('not judged'), undefined, replay);
+  return summary;
+}
 
-export const counted = (summaries: readonly DriverRunResult['summary'][], event: string): number =>
+/** Explores runs of complete nodes, which must have no violation. */
+export function hold(
+  options: Omit<DriverRunOptions, 'seed'>,
+  goals: Goals<DriverSummary> = {},
+  shares = 2,
+): Promise<DriverSummary[]> {
+  return explore((seed) => holdSeed(seed, options), goals, shares);
+}
+
+/** Runs one seed of a cluster with a backup, which must have no violation. */
+export async function holdFailover(seed: number, episode?: string, given: Case = {}): Promise<FailoverResult> {
+  const result = await apart('simulateFailover', { seed, episode, case: given });
+  const text = Object.entries(given).map((choice) => choice.join('='));
+  const story = episode === undefined ? '' : ` --episode '${episode}' --case '${text}'`;
+  const replay = `npm run sim -- --backups${story} --from ${seed} --seeds 1`;
+  assert.equal(result.violation, undefined, `${result.violation?.message}; replay: ${replay}`);
+  return result;
+}
+
+/** Explores an episode. Each seed makes the choices that `given` leaves open. */
+export async function holdEpisode(
+  episode: string | undefined,
+  given: Case = {},
+  goals: Goals<FailoverResult['summary']> = {},
+  shares = 1,
+): Promise<void> {
+  await explore(async (seed: number) => (await holdFailover(seed, episode, given)).summary, goals, shares);
+}
+
+export const counted = (summaries: readonly DriverSummary[], event: string): number =>
   summaries.reduce((total, { counts }) => total + (counts.get(event) ?? 0), 0);
 
 if (!isMainThread) {

@@ -1,16 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seedCount } from '#testing';
+import { seeds } from '#testing';
 import { lan, type Timing } from '../../core/config.ts';
 import { minSuspicionMs } from '../../core/lifeguard.ts';
 import { SimulatedPool } from './pool.ts';
 
-/** Number of seeds. A normal test run uses few. */
-const seeds = Number(process.env['SERF_SIMULATION_SEEDS'] ?? seedCount(2));
-/** The first seed, so that several processes can share the work. */
-const firstSeed = Number(process.env['SERF_SIMULATION_FIRST_SEED'] ?? 1);
 /** Simulated minutes for each seed. */
-const minutes = Number(process.env['SERF_SIMULATION_MINUTES'] ?? (seeds > 2 ? 60 : 2));
+const minutes = Number(process.env['SERF_SIMULATION_MINUTES'] ?? 2);
 /** One run in this many encodes all messages, which takes several times as long. */
 const onWireEvery = 100;
 
@@ -80,18 +76,22 @@ function late({ heardMs }: Outcome, size: number): (number | undefined)[] {
   return heardMs.healthy.filter((tookMs) => tookMs === undefined || tookMs > longestMs(size));
 }
 
-for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
-  const onWire = seed % onWireEvery === 0;
-  test(`with 100 members, a quarter with little CPU time and every fifth packet lost, no healthy one is declared dead in ${minutes} minutes, and a crash is detected in time (seed ${seed}${onWire ? ', on the wire' : ''})`, () => {
+test(`with 100 members, a quarter with little CPU time and every fifth packet lost, no healthy one is declared dead in ${minutes} minutes, and a crash is detected in time`, () => {
+  for (const seed of seeds({ shares: 3 })) {
+    const onWire = seed % onWireEvery === 0;
     const outcome = simulate({ seed, size: 100, durationMs: minutes * 60_000, onWire });
-    assert.deepEqual(outcome.wronged, []);
+    assert.deepEqual(outcome.wronged, [], `seed ${seed}`);
     assert.equal(outcome.heardMs.healthy.length, 74);
-    assert.deepEqual(late(outcome, 100), []);
+    assert.deepEqual(late(outcome, 100), [], `seed ${seed}`);
     // A member with little CPU time may miss all gossip. It then detects the crash with its own probes, after at most
     // two rounds (SWIM §4.3). Its pauses extend its suspicions. Short runs end before that.
-    if (minutes >= 60) assert.ok(outcome.heardMs.starved.every((tookMs) => tookMs !== undefined));
-  });
-}
+    if (minutes >= 60)
+      assert.ok(
+        outcome.heardMs.starved.every((tookMs) => tookMs !== undefined),
+        `seed ${seed}`,
+      );
+  }
+});
 
 test('the same holds if every packet and stream is encoded', () => {
   const outcome = simulate({ seed: 50, size: 20, durationMs: 120_000, onWire: true });
