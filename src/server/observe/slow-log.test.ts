@@ -116,3 +116,15 @@ test('an old burst of slow requests does not hide newer requests', () => {
     [50],
   );
 });
+
+test('if all requests are slow, few are described, but all are counted and the slowest are listed', (t) => {
+  const { log, clock, lines } = slowLog(100);
+  const add = t.mock.method(log, 'add');
+  for (let at = 0; at < 1_000; at++) note(log, at === 900 ? 700 : 200, utf8(at === 900 ? 'slowest' : 'a'));
+  assert.equal(add.mock.callCount(), 121);
+  assert.equal(log.slowest()[0]!.key, 'slowest');
+  clock.pass(1_000);
+  note(log, 150, utf8('b'));
+  const total = lines.reduce((sum, line) => sum + 1 + Number(line['suppressed'] ?? 0), 0);
+  assert.deepEqual([total, lines.at(-1)!['key']], [1_001, 'b']);
+});

@@ -7,14 +7,21 @@ const maxPending = 100;
 
 /** Collects the slow requests of an I/O thread for the main thread, which logs and remembers them. */
 export class ThreadSlowLog extends SlowLog {
+  /** Slowest first. */
   #pending: SlowRequest[] = [];
 
   constructor(thresholdMs: number, clock: Clock) {
     super(thresholdMs, clock, silentLogger);
   }
 
+  override admits(ms: number): boolean {
+    return this.#pending.length < maxPending || ms > this.#pending.at(-1)!.ms;
+  }
+
   override add(request: SlowRequest): void {
-    if (this.#pending.length < maxPending) this.#pending.push(request);
+    const at = this.#pending.findLastIndex(({ ms }) => ms >= request.ms) + 1;
+    this.#pending.splice(at, 0, request);
+    if (this.#pending.length > maxPending) this.#pending.pop();
   }
 
   /** Removes and returns the slow requests collected since the last call. */
