@@ -31,7 +31,7 @@ export { Directory, type Identity, readIdentity, writeIdentity } from './directo
 export { type Find, type FindView, foundOf } from './found.ts';
 export { librariesIn, replaceLibrariesCommand } from './kept-libraries.ts';
 export { nameOf } from './key-name.ts';
-export { Overlay, type ScannedPage } from './overlay/overlay.ts';
+export { Overlay, type OverlayPart, type ScannedPage } from './overlay/overlay.ts';
 export type { NeedsCheck, UsedKeys } from './overlay/overlay-entries.ts';
 export { maxReadBytes, readLimitError, withReadLimit } from './read-limit.ts';
 export { isRefused } from './refused.ts';

@@ -94,9 +94,9 @@ export class ParkedTasks {
     return readyKeys;
   }
 
-  #onChange({ kind, key }: Change): void {
-    // Changing a key's TTL cannot unblock a task.
-    if (kind === 'expire') return;
+  #onChange({ kind, key, by }: Change): void {
+    // Changing a key's TTL, or the pending entries of a consumer group, cannot unblock a task.
+    if (kind === 'expire' || by === 'quiet') return;
     // A change without a key affects a whole database, so every waiting task must be retried.
     this.markReady(key.length === 0 ? this.#tasksByKey.keys() : [nameOf(key)]);
   }

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { utf8 } from '#base';
+import { fromUtf8, utf8 } from '#base';
 import { type Command, CommandType, decodeJobResults } from '#protocol/commands';
 import type { LeaderTask } from '../command/leader-task.ts';
 import { HandNode, shown } from '../test/hand-node.ts';
+import { Stream } from '../types/stream-data.ts';
 import { ParkedTasks } from './parked-tasks.ts';
 import { TaskBatch } from './task-batch.ts';
 
@@ -90,4 +91,24 @@ test('a task of another node has a receipt if it has an effect, and does not run
   assert.ok(typeof write === 'object' && write.type === CommandType.transaction);
   const receipts = write.atomic!.receipts.flatMap((receipt) => decodeJobResults(receipt).results.map(([at]) => at));
   assert.deepEqual(receipts, [1]);
+});
+
+test('changes to pending entries do not run the reads of waiting groups, but a new entry does', async (t) => {
+  const node = new HandNode();
+  const [worker, waiter] = [node.connect(), node.connect()];
+  const run = async (...lines: string[]): Promise<void> => {
+    await worker.send(...lines);
+    await node.commitAll();
+  };
+  await run('XADD s 1 f v', 'XADD s 2 f v', 'XGROUP CREATE s busy 0', 'XGROUP CREATE s idle $');
+  await run('XREADGROUP GROUP busy a COUNT 1 STREAMS s >');
+  await waiter.send('XREADGROUP GROUP idle b BLOCK 0 STREAMS s >');
+  await node.commitAll();
+  const lookUp = t.mock.method(Stream.prototype, 'group');
+  await run('XREADGROUP GROUP busy a STREAMS s >', 'XCLAIM s busy a 0 1', 'XACK s busy 1');
+  assert.match(worker.replies(), /:1$/);
+  assert.deepEqual(new Set(lookUp.mock.calls.map((call) => fromUtf8(call.arguments[0]))), new Set(['busy']));
+  // The log merges these writes, so the entry must wake the group although the last write has no event.
+  await run('MULTI', 'XADD s 3 f v', 'XACK s busy 2', 'EXEC');
+  assert.match(waiter.replies(), /3-0/);
 });

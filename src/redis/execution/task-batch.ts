@@ -10,7 +10,7 @@ import {
   type StepOutcome,
   toDcacheError,
 } from '#protocol/commands';
-import { conditionHolds, type Find, nameOf, type Overlay } from '#state';
+import { conditionHolds, type Find, nameOf, type Overlay, type OverlayPart } from '#state';
 import { canBeFull } from '#store';
 import type { Entries, RespServer } from '../command/command.ts';
 import type { TrackedStep } from '../command/leader-task.ts';
@@ -340,7 +340,7 @@ export class TaskBatch {
     const writtenBefore = written.bytes;
     const effectsBefore = this.effects.length;
     const messagesBefore = this.#messageCount;
-    const { names } = overlay.begin();
+    const changes = overlay.begin();
     let excludedStep: ExcludedStep;
     try {
       const reply = work();
@@ -353,7 +353,7 @@ export class TaskBatch {
         batched.bytes += bytes;
         batched.hasEffect ||= overlay.entries.changeCount > changeCount || this.effects.length > effectsBefore;
         batched.hasPublished ||= this.#messageCount > messagesBefore;
-        this.#finishStep(batched, names, bytes);
+        this.#finishStep(batched, changes, bytes);
         return true;
       }
     } catch (thrown) {
@@ -374,7 +374,7 @@ export class TaskBatch {
     batched.neededBytes = neededBytes;
     if (error) {
       batched.outcomes.push(error);
-      this.#finishStep(batched, /* names */ [], /* replyBytes */ 0);
+      this.#finishStep(batched, { names: [] }, /* replyBytes */ 0);
       return true;
     }
     // A step that is too large or was undone ends the batch. A mere lack of reply memory does not hold up other tasks.
@@ -383,13 +383,13 @@ export class TaskBatch {
   }
 
   /** Counts a step that wrote the keys `names`, marks their parked tasks for serving, and checks the batch's limits. */
-  #finishStep(batched: BatchedTask, names: readonly string[], replyBytes: number): void {
+  #finishStep(batched: BatchedTask, { names, quietPositions }: OverlayPart, replyBytes: number): void {
     const { clock, notifications } = this.#server;
     batched.written.push(names);
     this.#replyBytes += replyBytes;
     if (!this.#parked.isEmpty)
-      for (const name of names) {
-        if (!this.#parked.waitingFor(name)) continue;
+      for (const [at, name] of names.entries()) {
+        if (quietPositions?.has(at) || !this.#parked.waitingFor(name)) continue;
         this.awaitedKeys.add(name);
         this.unservedKeys.add(name);
       }

@@ -41,6 +41,8 @@ export interface ScannedPage {
 export interface OverlayPart {
   /** The names of the keys that were written. May contain duplicates. */
   readonly names: string[];
+  /** The positions in `names` of the updates without an event, such as acknowledgements. These unblock no client. */
+  quietPositions?: Set<number>;
   /** Whether a database was cleared. */
   isCleared?: boolean;
 }
@@ -201,6 +203,10 @@ export class Overlay implements Keyspace {
 
   /** Records a collection update. A move between lists is split in two, so that each half can be merged. */
   #recordItems({ name, key, entry }: KeyState, update: ItemsUpdate, reply: Reply): void {
+    if (update.event === 'quiet') {
+      this.#part.quietPositions ??= new Set();
+      this.#part.quietPositions.add(this.#part.names.length - 1);
+    }
     const pendingWrites = this.#pendingWrites;
     const keys = usedKeysOf({ key, update });
     const halves = reply.value && splitListMove(key, update, reply.value);
