@@ -11,12 +11,11 @@ import {
   truncatedMessage,
 } from './call-faults.ts';
 import type { CallHost, StreamOwner } from './call-host.ts';
-import type { QueuedCall } from './call-queue.ts';
 import { sendMessage, sendStatus } from './call-response.ts';
 import { decompress, maxDecompressedBytes } from './compression.ts';
 import { u32 } from './core/frame.ts';
 import type { Stream } from './core/stream.ts';
-import { afterDueTimers } from './deadlines.ts';
+import { afterDueTimers, type HasDeadline } from './deadlines.ts';
 import { type Message, prefixBytes } from './message-reader.ts';
 import type { CallMetadata } from './metadata.ts';
 import { RequestReader } from './request-reader.ts';
@@ -47,11 +46,9 @@ function isOneUncompressedMessage(chunk: Buffer, start: number, length: number):
  * does not fit in the `ResponseBudget` and the method is repeatable, the call is postponed, which means that its
  * handler runs again once there is room.
  */
-export class ActiveCall implements QueuedCall, StreamOwner, PostponedCall, RequestStreamHost {
+export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, RequestStreamHost {
   /** The deadline on the server's monotonic clock, or `Infinity` if the client set none. */
   readonly deadlineMs: number;
-  requestBytes = 0;
-  sinceMs = 0;
   readonly #host: CallHost;
   readonly #stream: Stream<StreamOwner>;
   readonly #route: Route;
@@ -61,8 +58,6 @@ export class ActiveCall implements QueuedCall, StreamOwner, PostponedCall, Reque
   #reader: RequestReader | undefined;
   /** The request, if the method expects a single one. */
   #request: Message | undefined;
-  /** The uncompressed request, while the call is waiting in its client's `CallQueue`. */
-  #queuedRequest: Buffer | undefined;
   /** Memory reserved for the decompressed request, whose size flow control does not limit. */
   #decompressedShare: Share | undefined;
   /** The number of bytes that this request has charged to its client's request budget. 0 until it is admitted. */
@@ -79,8 +74,6 @@ export class ActiveCall implements QueuedCall, StreamOwner, PostponedCall, Reque
   #requestStream: RequestStream | undefined;
   /** Whether the response has already been postponed for lack of memory. If so, the next attempt is always sent. */
   #wasPostponed = false;
-  /** Whether the `CallQueue` has started this call. */
-  #hasStarted = false;
   #hasResponded = false;
   #isOver = false;
 
@@ -301,29 +294,17 @@ export class ActiveCall implements QueuedCall, StreamOwner, PostponedCall, Reque
     else this.#host.requests.wait(bytes, heldBytes, start);
   }
 
-  /** Starts a response stream, or queues a unary call. */
+  /** Decodes the request and runs the handler, or postpones the handler if its response might not fit in memory. */
   #serve(bytes: Buffer): void {
-    if (this.#route.method.responseStream) {
-      const request = this.decode(bytes);
-      if (request === undefined) return;
+    const { method } = this.#route;
+    const request = this.decode(bytes);
+    if (request === undefined) return;
+    if (method.responseStream) {
       this.#decompressedShare?.close();
       return this.#startStreaming(request);
     }
-    if (this.#isOver) return;
-    // The client is now waiting for the server, so it must not be evicted as stalled.
+    // The client is now waiting for the handler, so it must not be evicted as stalled.
     if (this.#decompressedShare) this.#decompressedShare.isPaused = true;
-    this.#queuedRequest = bytes;
-    this.requestBytes = bytes.length;
-    this.#host.queue.add(this);
-  }
-
-  /** Decodes the request and runs the handler, or postpones the handler if its response might not fit in memory. */
-  start(): void {
-    const bytes = this.#queuedRequest!;
-    this.#queuedRequest = undefined;
-    this.#hasStarted = true;
-    const request = this.decode(bytes);
-    if (request === undefined) return;
     const call = new UnaryCall(request, bytes.length, this.#metadata, this, this.deadlineMs);
     this.#unaryCall = call;
     const { responses } = this.#host;
@@ -475,7 +456,5 @@ export class ActiveCall implements QueuedCall, StreamOwner, PostponedCall, Reque
     this.#decompressedShare?.close();
     if (this.#chargedRequestBytes > 0) this.#host.requests.release(this.#chargedRequestBytes);
     this.#host.onCallEnd(this);
-    if (this.#hasStarted) this.#host.queue.finish(this);
-    else if (this.#queuedRequest) this.#host.queue.cancel(this);
   }
 }

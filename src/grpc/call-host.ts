@@ -1,5 +1,4 @@
 import type { SharedBudget } from '#base';
-import type { CallQueue } from './call-queue.ts';
 import type { Connection } from './core/connection.ts';
 import type { HasDeadline } from './deadlines.ts';
 import type { RequestBudget } from './request-budget.ts';
@@ -28,7 +27,6 @@ export interface CallHost {
   readonly sharedHeaders: SharedHeaders;
   /** Number of bytes that the operating system has accepted for this client. */
   readonly acceptedBytes: number;
-  readonly queue: CallQueue;
   readonly requests: RequestBudget;
   readonly responses: ResponseBudget;
   /** Whether the socket is full. If so, `owner.drained()` is called when it has room again. */

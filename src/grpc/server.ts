@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { type Clock, type Logger, RequestWindow, SharedBudget, silentLogger, systemClock } from '#base';
+import { type Clock, type Logger, SharedBudget, silentLogger, systemClock } from '#base';
 import { KeepaliveWatch } from './keepalive.ts';
 import { RelayedCall, type RelayedCallOrigin } from './relayed-call.ts';
 import { type Implementation, type OtherHandler, Routes, type Service, type WrapHandler } from './service.ts';
@@ -18,8 +18,6 @@ export interface GrpcServerOptions {
   readonly requests?: SharedBudget;
   /** The budget for responses that clients have not read yet. Default 256 MiB across all connections. */
   readonly answers?: SharedBudget;
-  /** Limits the running calls of each connection under overload. Pass it to share it with other protocols. */
-  readonly window?: RequestWindow;
   /**
    * Idle time before the server sends a PING. Default 30,000. The client then has 10 seconds to respond, plus time to
    * read the data sent before the PING.
@@ -52,7 +50,6 @@ export class GrpcServer {
   readonly #sessions = new Set<Session>();
   readonly #requestMemory: SharedBudget;
   readonly #responseMemory: SharedBudget;
-  readonly #window: RequestWindow;
   readonly #clock: Clock;
   readonly #headers: SharedHeaders;
   readonly #stopTicks: () => void;
@@ -67,7 +64,6 @@ export class GrpcServer {
       options.requests ??
       new SharedBudget({ maxBytes: options.maxHeldBytes ?? defaultBudgetBytes, clock, pausesWaiting: true });
     this.#responseMemory = options.answers ?? new SharedBudget({ maxBytes: defaultBudgetBytes, clock });
-    this.#window = options.window ?? new RequestWindow(clock);
     this.#headers = new SharedHeaders(this.#clock);
     this.#stopTicks = this.#clock.every(tickMs, () => {
       for (const session of this.#sessions) session.tick();
@@ -106,7 +102,6 @@ export class GrpcServer {
       maxCalls,
       budget: this.#requestMemory,
       responseMemory: this.#responseMemory,
-      window: this.#window,
       sharedHeaders: this.#headers,
       clock: this.#clock,
       logger,

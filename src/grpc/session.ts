@@ -1,10 +1,9 @@
 import type { Socket } from 'node:net';
-import type { Clock, Logger, RequestWindow, Share, SharedBudget } from '#base';
+import type { Clock, Logger, Share, SharedBudget } from '#base';
 import { SocketWriter } from '#base';
 import { ActiveCall, initialWindow } from './active-call.ts';
 import { deadlineBeforeStart } from './call-faults.ts';
 import type { CallHost, StreamOwner } from './call-host.ts';
-import { CallQueue } from './call-queue.ts';
 import { acceptedEncodings, isAcceptedEncoding } from './compression.ts';
 import { Connection } from './core/connection.ts';
 import type { ConnectionEvents } from './core/connection-events.ts';
@@ -49,7 +48,6 @@ export interface SessionOptions {
   readonly budget: SharedBudget;
   /** The server-wide memory for unread responses. */
   readonly responseMemory: SharedBudget;
-  readonly window: RequestWindow;
   readonly sharedHeaders: SharedHeaders;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -89,7 +87,6 @@ type Target =
  */
 export class Session implements ConnectionEvents<StreamOwner>, CallHost {
   readonly connection: Connection<StreamOwner>;
-  readonly queue: CallQueue;
   readonly requests: RequestBudget;
   readonly responses: ResponseBudget;
   readonly #options: SessionOptions;
@@ -122,7 +119,6 @@ export class Session implements ConnectionEvents<StreamOwner>, CallHost {
     this.#openedAtMs = options.clock.monotonicMs();
     this.#deadlines = new Deadlines(options.clock);
     this.connection = new Connection(this, { maxStreams: options.maxCalls, streamWindow: initialWindow });
-    this.queue = new CallQueue(options.window, options.clock);
     this.requests = new RequestBudget(maxActiveRequestBytes, (isFull) => {
       this.#hasRequestBacklog = isFull;
       this.#readOrPause();

@@ -55,6 +55,7 @@ export type { DriverRunOptions, DriverRunResult } from './nodes/options.ts';
 export { pipelineRuns } from './nodes/pipelines.ts';
 export { simulateDriver } from './nodes/run.ts';
 export { stallRuns } from './nodes/stalled-disks.ts';
+export { simulateBurst, simulateSlowDisk, simulateStall } from './overload/run.ts';
 export { renderPlayer } from './player-page.ts';
 export { type Mutation, mutations } from './raft/mutation.ts';
 export { type RunOptions, type RunResult, type RunSummary, simulate } from './raft/run.ts';

@@ -2,6 +2,7 @@ import type { Socket } from 'node:net';
 import { ConnectionCaller } from '#base';
 import type { RespRequestReader } from '#protocol/commands';
 import type { RespClient } from '../command/command.ts';
+import { ClientPatience } from './client-patience.ts';
 import type { ConnectionMemory } from './connection-memory.ts';
 import { maxReadAheadBytes } from './unread-replies.ts';
 
@@ -18,6 +19,7 @@ const maxBacklogBytes = 16_777_216;
 export class ConnectionInput {
   readonly reader: RespRequestReader;
   readonly caller: ConnectionCaller;
+  readonly patience: ClientPatience;
   /** The total input so far. Positions in the input are measured against it. */
   receivedBytes: number;
   readonly #socket: Socket;
@@ -48,6 +50,7 @@ export class ConnectionInput {
     this.receivedBytes = reader.heldBytes + 1;
     this.#checkedBytes = this.receivedBytes;
     this.caller = new ConnectionCaller(socket, client.server.clock);
+    this.patience = new ClientPatience(this.caller);
     this.caller.readAhead = () => {
       this.#readsBacklog = true;
       schedule();
@@ -60,8 +63,15 @@ export class ConnectionInput {
     return this.receivedBytes - this.reader.heldBytes;
   }
 
+  /** Call when input arrives on the idle connection. */
+  beginWait(): void {
+    this.patience.noteWait();
+    this.caller.beginWait();
+  }
+
   /** Call when a group of commands has finished. */
   onGroupEnd(): void {
+    this.patience.noteReply(this.#client.server.clock.monotonicMs());
     this.caller.continueWait();
     this.#readsBacklog = false;
   }

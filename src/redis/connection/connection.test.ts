@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { utf8 } from '#base';
 import { DcacheError, manyItems } from '#protocol/commands';
 import { turn } from '#testing';
-import { HandNode } from '../test/hand-node.ts';
+import { HandNode, type HandSocket } from '../test/hand-node.ts';
 
 test('a session command waits for the steps before it, and the replies keep their order', async () => {
   const node = new HandNode();
@@ -121,4 +121,63 @@ test('each group of a pipeline begins a new wait, until the client has left', as
   node.clock.pass(100);
   await node.commit();
   assert.deepEqual([caller.sentAtMs, caller.leftAtMs], [secondGroupAtMs, secondGroupAtMs]);
+});
+
+const increments = (count: number): string[] => Array<string>(count).fill('INCR a');
+
+/** Lets a client act on a new node, and returns the depth of the next pipeline. */
+async function depthAfter(act: (client: HandSocket, node: HandNode) => Promise<unknown>): Promise<number> {
+  const node = new HandNode();
+  await act(node.connect(), node);
+  await turn(2);
+  await node.commitAll();
+  await node.connect().send(...increments(2));
+  return Math.floor(node.server.resources.pipelineLimit.depth);
+}
+
+test('a client that leaves a backlog after waiting for a second halves the pipelines, and its writes still run', async () => {
+  for (const [waitMs, count, expected] of [
+    [1_000, 16, 129],
+    [999, 16, 256],
+    [1_000, 7, 256],
+  ] as const) {
+    const depth = await depthAfter(async ({ send, socket, replies }, node) => {
+      await send(...increments(count));
+      node.clock.pass(waitMs);
+      socket.push(null);
+      await node.commitAll();
+      assert.match(replies(), new RegExp(`:${count}$`));
+    });
+    assert.equal(depth, expected, `${count} commands and ${waitMs} ms`);
+  }
+});
+
+test('a reset after a late reply counts as a timeout, unless the client has never waited for a reply', async () => {
+  const resetAfter = (handshake: boolean, waitMs: number) =>
+    depthAfter(async ({ send, socket }, node) => {
+      if (handshake) await send('PING');
+      await send(...increments(320));
+      node.clock.pass(waitMs);
+      await node.commit();
+      socket.destroy();
+    });
+  assert.deepEqual(
+    [await resetAfter(true, 1_000), await resetAfter(true, 999), await resetAfter(false, 1_000)],
+    [147, 256, 256],
+  );
+});
+
+test('a client that is blocked, has turned replies off, or has half-closed its connection early does not time out', async () => {
+  for (const first of ['BLPOP q 0', 'CLIENT REPLY OFF', undefined]) {
+    const depth = await depthAfter(async ({ send, socket }, node) => {
+      await send('PING');
+      if (first) await send(first);
+      await send(...increments(20));
+      if (!first) socket.push(null);
+      await turn(2);
+      node.clock.pass(5_000);
+      socket.destroy();
+    });
+    assert.equal(depth, 256, first);
+  }
 });

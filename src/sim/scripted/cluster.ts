@@ -11,14 +11,22 @@ import { VirtualProcess } from '../platform/process.ts';
 import type { SimulatedNodeOptions } from '../platform/simulated-node.ts';
 import { SimulatedNode } from '../platform/simulated-node.ts';
 import { slowFileSystem } from '../platform/slow-disk.ts';
+import { slowMachine } from '../platform/slow-machine.ts';
 import { settle } from '../platform/turn.ts';
 import { Scheduler } from '../scheduler.ts';
 import type { NodeVersion } from './released-node.ts';
 
-const timeLimitMs = 120_000;
 const thisVersion: NodeVersion = { SimulatedNode, DiskStorage, LocalLog, LeaseView, featureLevel, ask };
 
 export interface ScriptedOptions {
+  /** Default 1. */
+  readonly seed?: number;
+  /** The virtual time by which the script must have ended. Default 120,000. */
+  readonly timeLimitMs?: number;
+  /** The size of the log's files. Starting a new file takes several syncs. Default 256 KiB. */
+  readonly segmentBytes?: number;
+  /** The CPU time for applying a log entry of this size. Default: none. */
+  readonly entryMs?: (bytes: number) => number;
   /** The one-way delay between nodes. */
   readonly hopMs: number;
   /** The duration of a sync. With 0, the cluster is in memory. */
@@ -34,16 +42,19 @@ export interface ScriptedOptions {
 
 /** Three complete nodes in virtual time, without random faults. Only hops, syncs and timers take time. Node 1 leads. */
 export class ScriptedCluster {
-  readonly scheduler: Scheduler = new Scheduler(new SeededRandom(1));
-  readonly connections: Connections = new Connections(this.scheduler, () => {});
+  readonly scheduler: Scheduler;
+  readonly connections: Connections;
   readonly members: readonly [ScriptedMember, ScriptedMember, ScriptedMember];
-  readonly pool: Pool = new Pool(this.scheduler, { detectionMs: 1_500 });
+  readonly pool: Pool;
   readonly options: ScriptedOptions;
   /** The number of syncs of all nodes. */
   syncs = 0;
 
   constructor(options: ScriptedOptions) {
     this.options = options;
+    this.scheduler = new Scheduler(new SeededRandom(options.seed ?? 1));
+    this.connections = new Connections(this.scheduler, () => {});
+    this.pool = new Pool(this.scheduler, { detectionMs: 1_500 });
     this.connections.quality = {
       minDelayMs: options.hopMs,
       maxDelayMs: options.hopMs,
@@ -56,6 +67,7 @@ export class ScriptedCluster {
 
   /** Bootstraps the cluster, and advances the time until `script` has ended. */
   async run<Result>(script: () => Promise<Result>): Promise<Result> {
+    const { timeLimitMs = 120_000 } = this.options;
     let isDone = false;
     const finish = (): void => {
       isDone = true;
@@ -104,7 +116,7 @@ export class ScriptedMember {
   async start(version: NodeVersion = thisVersion, isFounder = false): Promise<void> {
     const { id, name } = this;
     const { scheduler, connections, pool, options } = this.#cluster;
-    const { jitter = 0, rewrite = (message) => message } = options;
+    const { entryMs, jitter = 0, segmentBytes = 2 ** 18, rewrite = (message) => message } = options;
     const process = new VirtualProcess(scheduler, 1, 0);
     const { clock } = process;
     const random = new SeededRandom(id);
@@ -113,7 +125,7 @@ export class ScriptedMember {
       return this.syncMs * scheduler.between(1 - jitter, 1 + jitter);
     };
     const fileSystem = slowFileSystem(this.#disk.mount(), scheduler, process, onSync, false);
-    const files = { directory: 'log', nodeId: id, segmentBytes: 2 ** 18, fileSystem, clock, random };
+    const files = { directory: 'log', nodeId: id, segmentBytes, fileSystem, clock, random };
     const isInMemory = options.syncMs === 0;
     this.process = process;
     this.#version = version;
@@ -134,6 +146,7 @@ export class ScriptedMember {
         readConsistency: options.readsAtLease ? ReadLevel.lease : ReadLevel.linearizable,
       },
       openLog: async () => new version.LocalLog(storage, id, disk, '', !isInMemory),
+      ...(entryMs && { extendMachine: (Base) => slowMachine(Base, (bytes) => process.spend(entryMs(bytes))) }),
       connections: () => connections,
       featureOf: (peer) => this.#cluster.members[peer - 1]!.#version.featureLevel,
       watch: (transport) => ({ ...transport, send: (to, messages) => transport.send(to, messages.map(rewrite)) }),

@@ -20,7 +20,7 @@ export function createGrpcServer(
     // Leave room for the key and framing, so that a slightly oversized value gets dcache's own error.
     maxMessageBytes: limits.maxValueBytes + limits.maxKeyBytes + 65_536,
     maxCalls,
-    ...(resources ? { requests: resources.requests, answers: resources.responses, window: resources.window } : {}),
+    ...(resources ? { requests: resources.requests, answers: resources.responses } : {}),
     onFailure: (error, path) => {
       // Warn about an oversized value, but not about an oversized batch, which the client splits and sends again.
       if (error.fault === 'too-large' && path !== cacheServiceV1.batch.path)
