@@ -1,13 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PipelineLimit } from '#base';
-import { seedCount } from '#testing';
+import { seeds } from '#testing';
 import { simulateBurst, simulateSlowDisk, simulateStall } from './run.ts';
 
 test('a node that can keep up slows no client, and keeps the writes of those that leave early', async (t) => {
   const halve = t.mock.method(PipelineLimit.prototype, 'halve');
-  for (let seed = 1; seed <= seedCount(90, 3); seed++) {
-    const { violation } = await simulateSlowDisk(seed);
+  const untestedSyncsMs = new Set([5, 100, 600]);
+  for (const seed of seeds({ missing: () => [...untestedSyncsMs].map((ms) => `syncs of ${ms} ms`) })) {
+    const { options, violation } = await simulateSlowDisk(seed);
+    untestedSyncsMs.delete(options.syncMs);
     assert.deepEqual([violation, halve.mock.callCount()], [undefined, 0], `seed ${seed}`);
   }
 });
@@ -18,7 +20,7 @@ test('the check finds a limit that throttles the clients of a slow disk', async 
 });
 
 test('the limit ends after a stall of the disks in which clients have timed out', async (t) => {
-  for (let seed = 1; seed <= seedCount(30, 2); seed++) {
+  for (const seed of seeds()) {
     const result = await simulateStall(seed);
     t.diagnostic(JSON.stringify(result));
     assert.ok(result.timeouts > 0 && result.recoveryMs < 25_000, JSON.stringify(result));
@@ -27,7 +29,7 @@ test('the limit ends after a stall of the disks in which clients have timed out'
 
 for (const protocol of ['redis', 'grpc'] as const)
   test(`a burst ends (${protocol})`, async (t) => {
-    for (let seed = 1; seed <= seedCount(12, 1); seed++) {
+    for (const seed of seeds()) {
       const result = await simulateBurst(seed, protocol);
       t.diagnostic(JSON.stringify(result));
       assert.ok(result.timeouts > 0 && result.recoveryMs < 60_000, JSON.stringify(result));
