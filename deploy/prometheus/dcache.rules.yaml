@@ -36,7 +36,7 @@ groups:
         expr: dcache_write_losses_total > 0 and time() - dcache_last_write_loss_timestamp_seconds < 900
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.job }} has continued from its backup after a crash, and may have lost acknowledged writes.'
+          summary: '{{ $labels.job }} has recovered from a failure, and may have lost acknowledged writes. dcache-client status shows the cause.'
           runbook: docs/guarantees.md#what-a-crash-loses
       - alert: DcacheWritesRefused
         expr: sum by (job, reason) (increase(dcache_writes_refused_total[5m])) > 0

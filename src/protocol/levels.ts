@@ -1,4 +1,8 @@
-/** Feature levels keep a command out of the log until every member is running a version that can read it. */
+/**
+ * Feature levels keep a command out of the log until every member is running a version that can read it. The state
+ * machine also stores the highest level that it has applied, and its behavior depends on that level. Old logs are
+ * applied again, so never remove or renumber a level.
+ */
 
 import { type Command, CommandType, type EntryWrite } from './command.ts';
 import { databaseOf, isLibrariesKey } from './database.ts';
@@ -33,9 +37,11 @@ export const recencyEvictionLevel = 14;
 /** Feature level for a `SetManyCommand` within a transaction. Version 0.11.0 has this level. */
 const nestedSetManyLevel = 14;
 /** Feature level for `SalvageCommand` (release 0.14.0). */
-export const salvageLevel = 15;
+const salvageLevel = 15;
+/** From this feature level on, `SalvageCommand` also keeps the idempotency keys (release 0.15.0). */
+export const idempotentSalvageLevel = 16;
 /** The highest feature level that this version knows. */
-export const latestLevel: number = 15;
+export const latestLevel: number = 16;
 
 /** Returns the feature level needed to write a key. `baseLevel` is the level needed in database 0. */
 function levelOfKey(key: Uint8Array, baseLevel: number): number {

@@ -106,8 +106,6 @@ export type ContentCommand =
 export class CacheContent implements Keyspace {
   store: Store;
   eviction: EvictionPolicy;
-  /** The last renewal that this node has applied itself. It is only for reports, and snapshots do not contain it. */
-  lastRenewal: Renewal | undefined;
   /**
    * The latest revision. Every applied write increases it by one, so no two writes have the same revision. A renewal
    * skips ahead by up to `renewalRevisionStep`.
@@ -133,6 +131,8 @@ export class CacheContent implements Keyspace {
    */
   onLibraries: ((value: Uint8Array | undefined) => void) | undefined;
   onWarning: WarningListener = () => {};
+  /** Called for each renewal that this node applies itself. A snapshot does not repeat it. */
+  onRenewal: (renewal: Renewal) => void = () => {};
   /** Returns the observer to call between a transaction's writes, if any (see `WriteReceiver`). */
   observerOf: (command: TransactionCommand) => WriteObserver | undefined = () => undefined;
   /** The log index of the entry that is being applied, and the number of changes that it has made. */
@@ -263,7 +263,7 @@ export class CacheContent implements Keyspace {
 
   /** Continues past every revision that lost nodes may have issued, and makes watches and near caches start over. */
   #skipLostRevisions({ keptKeys }: Pick<Renewal, 'keptKeys'>): Reply {
-    this.lastRenewal = { atMs: this.stampMs, keptKeys };
+    this.onRenewal({ atMs: this.stampMs, keptKeys });
     this.revision += renewalRevisionStep - (this.revision % renewalRevisionStep);
     this.emitChange('replaced', noKey, this.revision);
     return ok(this.revision);

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Command, CommandType, ConditionType, ReplyType, type SetCommand } from '#protocol';
+import { idempotentSalvageLevel } from '#protocol/commands';
 import { renewalRevisionStep } from './cache-content.ts';
 import { cut, failed, Machine, ok, set } from './test/state-machine.ts';
 
@@ -61,6 +62,22 @@ test('a renewal ends sessions and idempotency keys and skips revisions, and only
     const retry = set('x', '1', { session: { session, sequence: 1, lowestUnanswered: 1 } });
     assert.equal(machine.one(retry).type, ReplyType.sessionExpired);
     assert.deepEqual(machine.one(keyed), ok(renewalRevisionStep + 1));
+  }
+});
+
+test('from its feature level on, `salvage` keeps the idempotency keys, and `renew` still ends them', () => {
+  for (const [type, value] of [
+    [CommandType.salvage, 'cancelled'],
+    [CommandType.renew, 'placed'],
+  ] as const) {
+    const machine = new Machine();
+    const idempotency = { key: Buffer.alloc(16, 1), fingerprint: Buffer.alloc(16, 1) };
+    const placed: Command = { ...(set('order', 'placed') as SetCommand), idempotency };
+    for (const command of [placed, set('order', 'cancelled')]) machine.one(command);
+    machine.one({ type: CommandType.raise, level: idempotentSalvageLevel });
+    machine.one({ type });
+    machine.one(placed);
+    assert.equal(machine.get('order'), value);
   }
 });
 

@@ -4,6 +4,7 @@ import {
   CommandType,
   decodeLogEntry,
   type Found,
+  idempotentSalvageLevel,
   latestLevel,
   missesLevel,
   type Reply,
@@ -157,10 +158,6 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     return this.#content.eviction;
   }
 
-  get lastRenewal(): CacheContent['lastRenewal'] {
-    return this.#content.lastRenewal;
-  }
-
   /** The feature level that the log uses. */
   get level(): number {
     return this.#content.level;
@@ -208,6 +205,11 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
   /** Called for recoverable damage in a log entry or snapshot, and when a collection without a TTL is first evicted. */
   set onWarning(listener: WarningListener) {
     this.#content.onWarning = listener;
+  }
+
+  /** Called when the log shows that the cluster has continued after a majority lost its data. */
+  set onRenewal(listener: CacheContent['onRenewal']) {
+    this.#content.onRenewal = listener;
   }
 
   /** Applies a log entry, and returns one reply for each of its commands. */
@@ -387,7 +389,9 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
       case CommandType.renew:
       case CommandType.salvage:
         this.#sessions = new SessionTable();
-        this.#idempotency = new IdempotencyTable();
+        // The writes of idempotency keys survive with the data, so a retry must still be recognized.
+        if (command.type === CommandType.renew || content.level < idempotentSalvageLevel)
+          this.#idempotency = new IdempotencyTable();
         return content.apply(command);
       case CommandType.raise:
         content.setLevel(Math.max(content.level, command.level));

@@ -69,7 +69,7 @@ export interface NodeStatus {
     /** True if full disks cause the outage, and otherwise absent. */
     readonly isOutOfSpace?: boolean;
   };
-  /** Problems with this node's certificates and tokens, such as an approaching expiry. Absent if there are none. */
+  /** A recent loss of writes, and problems with this node's certificates and tokens. Absent if there are none. */
   readonly warnings?: readonly string[];
   /** Nodes with the same applied index have the same hash. */
   readonly stateHash: string;

@@ -150,10 +150,11 @@ export class ServerNode {
       connect: (replica, localNode) => platform.connect(replica, localNode, nodeContext),
       platform,
       observeRead: (isHit) => metrics.observeRead(isHit),
+      writeLosses: metrics.writeLosses,
       hooks: {
         ...context.backup,
         onWritesLost: () => {
-          metrics.noteWriteLoss(clock.wallMs());
+          metrics.writeLosses.record('restore-backup', clock.wallMs());
           context.backup?.onWritesLost?.();
         },
       },
@@ -181,7 +182,7 @@ export class ServerNode {
       report: () => ({
         ...reportOf(replica, localNode),
         backup: backup?.stats(),
-        recovery: () => recoveryOf(replica, settings, metrics),
+        recovery: () => recoveryOf(replica, settings, metrics.writeLosses.last),
       }),
       backupState: () => backup?.state(),
       store: () => replica.stateMachine.store,

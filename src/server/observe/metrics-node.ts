@@ -89,18 +89,18 @@ function writeFamilies(requests: RequestMetrics, { backup }: NodeStats): Family[
   const countOf = (code: string): number =>
     errors.reduce((sum, error) => sum + (error.code === code ? error.count : 0), 0);
   const refusals = { memory: countOf('full'), disk: countOf('disk-full'), backup: backup?.refusals ?? 0 };
-  const { count, lastAtMs } = requests.writeLosses;
+  const { count = 0, atMs = 0 } = requests.writeLosses.last ?? {};
   return [
     counter(
       'dcache_writes_refused_total',
       'Rejected writes, by reason: memory, disk or backup.',
       ...Object.entries(refusals).map(([reason, value]) => ({ labels: { reason }, value })),
     ),
-    counter('dcache_write_losses_total', 'Restores and failovers that may have lost acknowledged writes.', count),
+    counter('dcache_write_losses_total', 'Recoveries of the cluster that may have lost acknowledged writes.', count),
     gauge(
       'dcache_last_write_loss_timestamp_seconds',
       'Unix time of the last possible loss of writes, or 0.',
-      lastAtMs / 1_000,
+      atMs / 1_000,
     ),
   ];
 }

@@ -2,6 +2,7 @@ import type { ServerInfo } from '#protocol';
 import type { CallerUsage, SlowRequest, TokenUsage } from '#protocol/commands';
 import { renewalRevisionStep } from '#state';
 import type { MemberProblem } from '../cluster/health/health-report.ts';
+import type { WriteLoss } from '../cluster/recovery/write-losses.ts';
 import type { NodeStats } from './metrics-node.ts';
 import type { RequestMetrics } from './metrics-requests.ts';
 import { type RequestTotals, requestTotals } from './request-history.ts';
@@ -36,8 +37,8 @@ export interface OverviewRecovery {
   readonly isInMemory: boolean;
   /** Why no leader can be elected, once this node has logged that. */
   readonly fault: string | undefined;
-  /** The latest such recovery whose time this node knows. */
-  readonly last: { readonly action: OverviewRecovery['action']; readonly atMs: number } | undefined;
+  /** The latest recovery that may have lost writes. */
+  readonly last: WriteLoss | undefined;
 }
 
 /**

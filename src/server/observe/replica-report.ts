@@ -1,9 +1,9 @@
 import type { RaftStatus } from '#raft';
 import { canBeFull } from '#store';
 import type { LocalNode } from '../cluster/local-node.ts';
+import type { WriteLoss } from '../cluster/recovery/write-losses.ts';
 import type { ResolvedOptions } from '../config/settings/options.ts';
 import type { Replica } from '../replica/replica.ts';
-import type { RequestMetrics } from './metrics-requests.ts';
 import type { NodeReport } from './node-report.ts';
 import type { OverviewRecovery } from './overview.ts';
 import type { ServerStatus } from './status.ts';
@@ -23,17 +23,13 @@ function faultToleranceOf(replica: Replica, status: RaftStatus): ServerStatus['f
 
 /** Describes for the web UI how this node reacts to a lost majority (`cluster/recovery/recovery.ts`), and when it last did. */
 export function recoveryOf(
-  { stateMachine: { eviction, lastRenewal }, quorum }: Replica,
+  { stateMachine: { eviction }, quorum }: Replica,
   { inMemory, backup, lostMajority }: Pick<ResolvedOptions, 'inMemory' | 'backup' | 'lostMajority'>,
-  { writeLosses }: Pick<RequestMetrics, 'writeLosses'>,
+  last: WriteLoss | undefined,
 ): OverviewRecovery {
-  const renewal = (keepsKeys: boolean) => (keepsKeys ? 'keep-keys' : 'reset');
+  const renewal = eviction === 'none' ? 'keep-keys' : 'reset';
   const waits = !inMemory || lostMajority !== 'renew';
-  const action = waits ? 'wait' : backup ? 'restore-backup' : renewal(eviction === 'none');
-  const last: OverviewRecovery['last'] =
-    writeLosses.count > 0
-      ? { action: 'restore-backup', atMs: writeLosses.lastAtMs }
-      : lastRenewal && { action: renewal(lastRenewal.keptKeys), atMs: lastRenewal.atMs };
+  const action = waits ? 'wait' : backup ? 'restore-backup' : renewal;
   return { action, isInMemory: inMemory, fault: quorum.fault, last };
 }
 

@@ -14,10 +14,10 @@ import { LeaveNotices } from '../cluster/recovery/leave-notices.ts';
 import { lostVoters, QuorumWatch } from '../cluster/recovery/quorum-watch.ts';
 import { describeResetObstacle, Recovery } from '../cluster/recovery/recovery.ts';
 import { AbandonedError } from '../cluster/recovery/takeover.ts';
+import { WriteLosses } from '../cluster/recovery/write-losses.ts';
 import { LocalOutage } from '../serving/local-outage.ts';
 import type { VolumeGate } from './log/volume-gate.ts';
 import type { Links, PartOptions } from './replica-options.ts';
-
 import type { StateParts } from './state-parts.ts';
 
 export interface MemberParts {
@@ -50,7 +50,7 @@ export function createMemberParts(
   links: Links,
   hooks: MemberHooks,
 ): MemberParts {
-  const { settings, localNode, clock, logger } = options;
+  const { settings, localNode, writeLosses = new WriteLosses(), clock, logger } = options;
   const { removeFailedAfterMs } = settings;
   // The dependency is circular: `membership` calls `leaveNotices` and `recovery`, which need its view of gossip.
   const membership: Membership = new Membership({
@@ -98,9 +98,11 @@ export function createMemberParts(
     hasWitness: settings.backup !== undefined,
     resetObstacle: () => describeResetObstacle(settings, options.isBackupShared?.() ?? true),
     onAbandoned: () => options.onFatal(new AbandonedError(settings.inMemory ? undefined : settings.dataDir)),
+    onTakeover: () => writeLosses.record('takeover', clock.wallMs()),
     clock,
     logger,
   });
+  stateMachine.onRenewal = ({ keptKeys, atMs }) => writeLosses.recordFromLog(keptKeys ? 'keep-keys' : 'reset', atMs);
 
   const health = new ClusterHealth({
     log,
@@ -114,6 +116,7 @@ export function createMemberParts(
       return { keptBytes: canBeFull(eviction) ? store.keptBytes() : 0, maxBytes: store.stats().maxBytes, refusals };
     },
     lostNodes,
+    writeLosses,
     backup: () => options.backupHealth?.(),
     security: options.security,
     clock,

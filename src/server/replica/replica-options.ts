@@ -6,6 +6,7 @@ import type { CacheStateMachine, StampListener } from '#state';
 import type { ClusterHealthOptions } from '../cluster/health/cluster-health.ts';
 import type { LocalNode } from '../cluster/local-node.ts';
 import type { Peers } from '../cluster/peers/peers.ts';
+import type { WriteLosses } from '../cluster/recovery/write-losses.ts';
 import type { InputGuard } from '../config/security/input-guard.ts';
 import type { ResolvedOptions } from '../config/settings/options.ts';
 import type { LocalLog } from './log/local-log.ts';
@@ -72,6 +73,8 @@ export interface ReplicaOptions<Owner> {
   readonly onMembersChange?: () => void;
   /** Called for each key that a client reads. */
   readonly observeRead: (isHit: boolean) => void;
+  /** Records the recoveries that may have lost writes. Default: a record that only this replica uses. */
+  readonly writeLosses?: WriteLosses;
   readonly clock: Clock;
   /**
    * Returns the machine's uptime, including time spent suspended. Without it, a suspension looks like a clock change.

@@ -447,6 +447,7 @@ export class Replica {
     this.writeBatcher.onLeaderChange();
     this.tasks.onLeaderChange();
     this.messages.onLeaderChange();
+    if (leader !== undefined) this.recovery.onLeaderElected(leader, term);
     this.health.onMembersChange();
     this.membership.poll();
     this.serving.update();

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Change, Client } from '#client';
 import { eventually, onlyInFullRun } from '#testing';
-import { Cluster, http, Node } from '../support/harness.ts';
+import { Cluster, clientBin, http, Node, run } from '../support/harness.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 const addressOf = (node: Node): string => `127.0.0.1:${node.rpcPort}`;
 
@@ -30,10 +31,14 @@ async function restartMajority(flags: readonly string[], status: number): Promis
       return changes.length > 0;
     });
     assert.equal((await survivor.get('lock')).status, 200);
+    const pay = () => http(survivor.rpcPort, 'POST', '/balance?add=100', { headers: { 'idempotency-key': 'pay-1' } });
+    assert.equal(Number((await pay()).text), 100);
     await Promise.all(lost.map((node) => node.kill()));
     for (const node of lost) node.start('--join', survivor.serfAddress);
     await cluster.formed(3);
     for (const node of cluster.nodes) assert.equal((await node.get('lock')).status, status);
+    assert.equal(Number((await pay()).text), 100, 'the retry must not add to a balance that has survived');
+    await assertLossIsReported(cluster.nodes, status === 200 ? 'keep-keys' : 'reset');
     const after = await client.set('lock', 'theirs');
     assert.ok(after > before, `${after} is above ${before}`);
     await eventually('the watch goes on', () => changes.at(-1)?.revision === after);
@@ -54,6 +59,31 @@ async function restartMajority(flags: readonly string[], status: number): Promis
   }
 }
 
+/** Checks that every node reports exactly one loss: in its metrics, on its page and in its status. */
+async function assertLossIsReported(nodes: readonly Node[], cause: string): Promise<void> {
+  for (const { rpcPort, name } of nodes) {
+    const read = async (path: string): Promise<string> => (await http(rpcPort, 'GET', path)).text;
+    await eventually(`${name} counts it`, async () => /^dcache_write_losses_total 1$/m.test(await read('/-/metrics')));
+    assert.equal(JSON.parse(await read('/-/overview')).recovery.last.cause, cause);
+  }
+  const { stdout } = await run(process.execPath, [clientBin, '--addr', addressOf(nodes.at(-1)!), 'status']);
+  assert.equal(stdout.match(/^at \d{4}-.*Z, the cluster /gm)?.length, 1, stdout);
+}
+
+test('every node reports a takeover, also a node that joins later', async (t) => {
+  const cluster = await Cluster.start(3, ['--resp', '--grpc']);
+  t.after(() => cluster.destroy());
+  const [survivor, ...lost] = cluster.nodes as [Node, Node, Node];
+  await Promise.all(lost.map((node) => node.kill()));
+  await eventually('there is no leader', async () => !(await survivor.status()).leader);
+  const wire = new RespWire(survivor.rpcPort);
+  t.after(() => wire.close());
+  assert.match(await wire.send('CLUSTER', 'FAILOVER', 'TAKEOVER'), /OK/);
+  lost[0].start('--join', survivor.serfAddress);
+  await cluster.formed(2);
+  await assertLossIsReported([survivor, lost[0]], 'takeover');
+});
+
 test('after one of two nodes has restarted, every acknowledged write is still there', async () => {
   const cluster = await Cluster.start(2);
   const [one, other] = cluster.nodes as [Node, Node];
@@ -65,6 +95,7 @@ test('after one of two nodes has restarted, every acknowledged write is still th
     await cluster.formed(2);
     for (let i = 0; i < 100; i++) assert.equal((await one.get(`key-${i}`)).text, String(i));
     await client.set('next', '1');
+    assert.match((await http(other.rpcPort, 'GET', '/-/metrics')).text, /^dcache_write_losses_total 0$/m);
     await cluster.converged();
   } finally {
     await cluster.destroy();

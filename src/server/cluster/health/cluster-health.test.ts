@@ -3,6 +3,7 @@ import { mock, test } from 'node:test';
 import { timeoutScale } from '#base';
 import { HandClock } from '#testing';
 import { DownList } from '../membership/down-list.ts';
+import { WriteLosses } from '../recovery/write-losses.ts';
 import { ClusterHealth, type ClusterHealthOptions } from './cluster-health.ts';
 import { decodeReport, encodeReport, type HealthReport } from './health-report.ts';
 
@@ -39,6 +40,7 @@ function member(id: 1 | 2) {
   const down = new DownList(() => 'c');
   const sent: HealthReport[] = [];
   const lostNodes = { down, poll: mock.fn() };
+  const writeLosses = new WriteLosses();
   const memory = { keptBytes: 0, maxBytes: 1, refusals: 0 };
   const health = new ClusterHealth({
     log: log as unknown as ClusterHealthOptions['log'],
@@ -56,6 +58,7 @@ function member(id: 1 | 2) {
     volume: () => ({ isFull: false, maxBytes: Number.POSITIVE_INFINITY }),
     memory: () => memory,
     lostNodes,
+    writeLosses,
     clock,
   });
   health.start();
@@ -67,7 +70,7 @@ function member(id: 1 | 2) {
       clock.pass(1_000);
     }
   };
-  return { health, status, hear, run, clock, sent, lostNodes, memory };
+  return { health, status, hear, run, clock, sent, lostNodes, writeLosses, memory };
 }
 
 test('a busy follower that stays a second behind its leader is not stuck', () => {
@@ -198,4 +201,12 @@ test('a follower that is behind is stuck alone until it catches up, and a full d
   assert.deepEqual([health.node.checkStuckAlone(), health.node.hasHungDisk], [true, false]);
   status.appliedIndex = longSeconds;
   assert.equal(health.node.checkStuckAlone(), false);
+});
+
+test('a member adopts a reported loss of writes, and passes it on', () => {
+  const { health, writeLosses, sent } = member(2);
+  const loss = { cause: 'takeover', atMs: 1_800_000_000_000, count: 2 } as const;
+  const security = { canRestart: true, warnings: ['expires soon'] };
+  health.receive(1, encodeReport({ heard: [2], backup, isStuck: false, assessment, appliedIndex: 0, security, loss }));
+  assert.deepEqual([writeLosses.last, sent.at(-1)?.loss], [loss, loss]);
 });

@@ -7,6 +7,7 @@ import { announcementOf, type PoolMember } from '../gossip/announcement.ts';
 import type { LostNodes } from '../membership/lost-nodes.ts';
 import { ForwardFrame } from '../peers/forwarder.ts';
 import type { Peers } from '../peers/peers.ts';
+import type { WriteLosses } from '../recovery/write-losses.ts';
 import { assessCluster, type MemberFacts } from './assessment.ts';
 import { type Assessment, type BackupHealth, decodeReport, encodeReport, type HealthReport } from './health-report.ts';
 import { LagWatch } from './lag-watch.ts';
@@ -41,6 +42,7 @@ export interface ClusterHealthOptions {
   readonly volume: () => Pick<VolumeGate, 'isFull' | 'maxBytes'>;
   readonly memory: () => MemoryUsage;
   readonly lostNodes: Pick<LostNodes, 'down' | 'poll'>;
+  readonly writeLosses: Pick<WriteLosses, 'last' | 'merge'>;
   readonly hasDisks: boolean;
   readonly clock: Clock;
 }
@@ -107,6 +109,7 @@ export class ClusterHealth {
     else {
       const report = decodeReport(payload);
       this.#receivedReports.set(from, { report, bytes: new Uint8Array(payload), age: 0 });
+      if (report.loss) this.#options.writeLosses.merge(report.loss);
       if (report.down)
         this.#options.lostNodes.down.merge(report.down, /* isFromLeader */ report.assessment !== undefined);
       this.update();
@@ -190,6 +193,7 @@ export class ClusterHealth {
       assessment: log.isLeader ? this.#assess(status) : undefined,
       down: lostNodes.down.record,
       security: this.#options.security?.health,
+      loss: this.#options.writeLosses.last,
     });
     const liveMembers = this.#liveMembers();
     for (const id of receivers) {

@@ -1,15 +1,18 @@
 import { ByteReader, ByteWriter } from '#base';
 import type { SecurityHealth } from '../../config/security/security.ts';
 import type { DownRecord } from '../membership/down-list.ts';
+import { lossCauses, type WriteLoss } from '../recovery/write-losses.ts';
 
 /*
  * The health report that members exchange:
  *
  *   report      flags:u8 | count:varint | { heard:u64 }* | backupProblem:text | [ assessment ] | [ down ] | [ security ]
+ *               | [ loss ]
  *   assessment  toleratedFailures:varint | isCommitStalled:u8 | outage:text | count:varint | { warning:text }*
  *               | appliedIndex:varint | diskOutage:text | count:varint | { member:u64 | problem:text }*
  *   down        version:varint | count:varint | { name:text | isReplaced:u8 }*
  *   security    canRestart:u8 | count:varint | { warning:text }*
+ *   loss        cause:u8 | atMs:varint | count:varint
  *
  * `Flag` defines the bits of `flags`. An empty text stands for undefined. Later versions may append fields.
  */
@@ -22,6 +25,7 @@ const Flag = {
   isStuck: 16,
   hasDown: 32,
   hasSecurity: 64,
+  hasLoss: 128,
 } as const;
 
 /** What a node knows about its own access to the backup. */
@@ -72,10 +76,12 @@ export interface HealthReport {
   readonly down?: DownRecord;
   /** Sent only if there are warnings. */
   readonly security?: SecurityHealth | undefined;
+  /** The latest recovery that may have lost writes, as far as the sender knows. */
+  readonly loss?: WriteLoss | undefined;
 }
 
 export function encodeReport(report: HealthReport): Uint8Array {
-  const { heard, backup, isStuck, assessment, appliedIndex = 0, down, security } = report;
+  const { heard, backup, isStuck, assessment, appliedIndex = 0, down, security, loss } = report;
   const hasSecurity = security !== undefined && security.warnings.length > 0;
   const flags =
     (backup.canVote ? Flag.canVote : 0) |
@@ -83,7 +89,8 @@ export function encodeReport(report: HealthReport): Uint8Array {
     (assessment ? Flag.hasAssessment : 0) |
     (isStuck ? Flag.isStuck : 0) |
     (down ? Flag.hasDown : 0) |
-    (hasSecurity ? Flag.hasSecurity : 0);
+    (hasSecurity ? Flag.hasSecurity : 0) |
+    (loss ? Flag.hasLoss : 0);
   const writer = new ByteWriter(64).u8(flags).varint(heard.length);
   for (const id of heard) writer.u64(id);
   writer.text(backup.problem ?? '');
@@ -104,6 +111,7 @@ export function encodeReport(report: HealthReport): Uint8Array {
     writer.u8(Number(security.canRestart)).varint(security.warnings.length);
     for (const warning of security.warnings) writer.text(warning);
   }
+  if (loss) writer.u8(lossCauses.indexOf(loss.cause)).varint(loss.atMs).varint(loss.count);
   return writer.copy();
 }
 
@@ -124,8 +132,17 @@ export function decodeReport(bytes: Uint8Array): HealthReport {
       : readAssessment(reader)),
   };
   if ((flags & Flag.hasDown) !== 0) report = { ...report, down: readDown(reader) };
-  if ((flags & Flag.hasSecurity) === 0) return report;
-  return { ...report, security: { canRestart: reader.u8() !== 0, warnings: reader.many(() => reader.text()) } };
+  if ((flags & Flag.hasSecurity) !== 0)
+    report = { ...report, security: { canRestart: reader.u8() !== 0, warnings: reader.many(() => reader.text()) } };
+  return (flags & Flag.hasLoss) === 0 ? report : { ...report, loss: readLoss(reader) };
+}
+
+/** Returns undefined for a cause that a later version has added, or a time that no `Date` can hold. */
+function readLoss(reader: ByteReader): WriteLoss | undefined {
+  const cause = lossCauses[reader.u8()];
+  const atMs = reader.varint();
+  const count = reader.varint();
+  return cause && !Number.isNaN(new Date(atMs).getTime()) ? { cause, atMs, count } : undefined;
 }
 
 function readDown(reader: ByteReader): DownRecord {

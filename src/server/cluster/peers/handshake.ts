@@ -232,7 +232,7 @@ export function isTooOld(feature: number, level = 0): boolean {
 /** Returns the rejection message for a node whose version is too old. */
 export function tooOldMessage(name: string, feature: number): string {
   return feature < oldestLevel
-    ? `${name} runs a version before 0.11.0; upgrade every node to 0.11.0 first, one version at a time (docs/runbooks/upgrade.md)`
+    ? `${name} runs a version before 0.14.0; upgrade every node to 0.14.0 first, one version at a time (docs/runbooks/upgrade.md)`
     : `${name} runs an earlier version, which cannot read commands in this cluster's log; upgrade it to the same version as the other nodes`;
 }
 

@@ -152,7 +152,7 @@ test('a refused node learns the reason, but not the cluster id or the Raft id', 
       [HelloStatus.otherNode, 0],
     ],
   );
-  assert.match(told[0]!.message, /^a runs a version before 0\.11\.0; upgrade every node to 0\.11\.0 first/);
+  assert.match(told[0]!.message, /^a runs a version before 0\.14\.0; upgrade every node to 0\.14\.0 first/);
   assert.equal(told[1]!.message, 'this node does not belong to cluster x');
 });
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ByteWriter, silentLogger } from '#base';
-import { CommandType, decodeLogEntry, salvageLevel } from '#protocol/commands';
+import { CommandType, decodeLogEntry, idempotentSalvageLevel } from '#protocol/commands';
 import type { EvictionPolicy } from '#store';
 import { HandClock } from '#testing';
 import { describeResetObstacle, Recovery, type RecoveryOptions } from './recovery.ts';
@@ -13,8 +13,8 @@ test('a cluster without a majority announces a failover only if its backup is sh
   assert.equal(describeResetObstacle({ lostMajority: 'renew' }, false), undefined);
 });
 
-/** Returns the first command of voter `a` after `b` and `c` have restarted with these feature levels. */
-function firstCommand(eviction: EvictionPolicy, levels: readonly [number, number]): CommandType | undefined {
+/** Returns the types of the first commands of voter `a` after `b` and `c` have restarted with these feature levels. */
+function firstCommands(eviction: EvictionPolicy, levels: readonly [number, number]): CommandType[] {
   const names = ['a', 'b', 'c'];
   const confState = { voters: [1, 2, 3], votersOutgoing: [], learners: [] };
   let entry: Uint8Array | undefined;
@@ -41,12 +41,13 @@ function firstCommand(eviction: EvictionPolicy, levels: readonly [number, number
   const emptyInMemory = new ByteWriter().u8(1).u64(0).u64(0).u64(0).u64(0).copy();
   for (const id of [12, 13]) recovery.receive(id, emptyInMemory);
   assert.equal(recovery.attempt(), undefined);
-  return decodeLogEntry(entry!).commands[0]?.type;
+  return decodeLogEntry(entry!).commands.map(({ type }) => type);
 }
 
-test('a survivor keeps its keys only without eviction, and only if every running node can read that entry', () => {
-  assert.equal(firstCommand('none', [salvageLevel, salvageLevel]), CommandType.salvage);
-  assert.equal(firstCommand('none', [salvageLevel, salvageLevel - 1]), CommandType.renew);
+test('a survivor keeps its keys only without eviction, and raises the level only if every running node knows it', () => {
+  const level = idempotentSalvageLevel;
+  assert.deepEqual(firstCommands('none', [level, level]), [CommandType.raise, CommandType.salvage]);
+  assert.deepEqual(firstCommands('none', [level, level - 1]), [CommandType.salvage]);
   for (const policy of ['volatile', 's3fifo'] as const)
-    assert.equal(firstCommand(policy, [salvageLevel, salvageLevel]), CommandType.renew);
+    assert.deepEqual(firstCommands(policy, [level, level]), [CommandType.renew]);
 });

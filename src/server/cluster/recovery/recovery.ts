@@ -1,5 +1,5 @@
 import { ByteReader, ByteWriter, type Clock, type Logger, settingName } from '#base';
-import { type Command, CommandType, encodeLogEntry, librariesKey, salvageLevel } from '#protocol/commands';
+import { type Command, CommandType, encodeLogEntry, idempotentSalvageLevel, librariesKey } from '#protocol/commands';
 import type { Directory } from '#state';
 import type { EvictionPolicy } from '#store';
 import type { LogTime } from '../../replica/log/log-time.ts';
@@ -43,6 +43,8 @@ export interface RecoveryOptions {
   readonly resetObstacle: () => string | undefined;
   /** Called once if an operator has forced a quorum (a takeover) and the cluster has continued without this node. */
   readonly onAbandoned: () => void;
+  /** Called when this node has become the leader through a takeover, which may have lost acknowledged writes. */
+  readonly onTakeover: () => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -90,6 +92,8 @@ export class Recovery {
   #hasRecovered = false;
   /** Where this node's log ended when it was counted as a survivor of a takeover. */
   #survivingLog: LogEnd | undefined;
+  /** The lowest term of the takeover in which this node is a candidate. Undefined once any leader is elected. */
+  #takeoverTerm: number | undefined;
   #isAbandoned = false;
 
   constructor(options: RecoveryOptions) {
@@ -140,13 +144,15 @@ export class Recovery {
    */
   #planRenewal(): { readonly commands: Command[]; readonly outcome: string } {
     const { eviction, featureOf, libraries } = this.#options;
-    // Version 0.13.0 cannot read `salvage`. Every running member has just sent a report.
-    const areAllUpgraded = this.#reports.keys().every((id) => (featureOf(id) ?? 0) >= salvageLevel);
-    if (eviction() === 'none' && areAllUpgraded)
+    if (eviction() === 'none') {
+      // Version 0.14.0 cannot read the higher level. Every running member has just sent a report.
+      const level = idempotentSalvageLevel;
+      const areAllUpgraded = this.#reports.keys().every((id) => (featureOf(id) ?? 0) >= level);
       return {
-        commands: [{ type: CommandType.salvage }],
+        commands: [...(areAllUpgraded ? [{ type: CommandType.raise, level }] : []), { type: CommandType.salvage }],
         outcome: "and deleted keys may return; the cluster continues with this node's keys",
       };
+    }
     // Clear the data, and then restore the functions and stored settings.
     const commands: Command[] = [{ type: CommandType.renew }];
     const value = libraries();
@@ -175,8 +181,16 @@ export class Recovery {
     );
     // The others must know that they are survivors before they see the new term.
     this.survey(survivors, survivorIds);
-    log.forsakeVoters(plan.lost, undefined, takeoverTermOf(log.status()));
+    this.#takeoverTerm = takeoverTermOf(log.status());
+    log.forsakeVoters(plan.lost, undefined, this.#takeoverTerm);
     return undefined;
+  }
+
+  /** Reports a takeover that has elected this node. Only the winner does, so that each takeover counts once. */
+  onLeaderElected(leader: number, term: number): void {
+    if (this.#takeoverTerm === undefined) return;
+    if (leader === this.#options.log.id && term >= this.#takeoverTerm) this.#options.onTakeover();
+    this.#takeoverTerm = undefined;
   }
 
   /**

@@ -52,7 +52,11 @@ export class NodeDiagnostics implements Diagnostics {
   }
 
   status(): ServerStatus {
-    return this.#statusOf(this.#node.report());
+    const status = this.#statusOf(this.#node.report());
+    // The web UI has a banner for a loss, so the overview does not get this warning.
+    const { metrics, clock } = this.#nodeContext;
+    const loss = metrics.writeLosses.warningAt(clock.wallMs());
+    return loss ? { ...status, warnings: [loss, ...(status.warnings ?? [])] } : status;
   }
 
   async backupState(): Promise<ServerStatus['backup']> {

@@ -1,8 +1,8 @@
 import { type Command, DcacheError, latestLevel, levelOf } from '#protocol/commands';
 import type { ConfState } from '#raft';
 
-/** The feature level of the versions since 0.11.0. Older nodes are rejected. */
-export const oldestLevel = 14;
+/** The feature level of version 0.14.0. Older nodes are rejected. */
+export const oldestLevel = 15;
 
 /** Reports the feature levels that the cluster's members support. */
 export interface MemberFeatures {

@@ -99,7 +99,7 @@ function showState(overview) {
   else if (lost > 0) setStatus('warn', `${counted(lost, 'node')} lost`);
   else if (backup?.error) setStatus('warn', 'Backup failing');
   else if (recentLossAgeMs(overview) !== undefined)
-    setStatus('warn', overview.recovery.last.action === 'reset' ? 'Restarted empty' : 'Writes may be missing');
+    setStatus('warn', overview.recovery.last.cause === 'reset' ? 'Restarted empty' : 'Writes may be missing');
   else if (warnings.length > 0) setStatus('warn', counted(warnings.length, 'warning'));
   else setStatus('good', 'Healthy');
 }

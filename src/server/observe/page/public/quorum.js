@@ -21,6 +21,7 @@ const pastEffects = {
   'keep-keys':
     "continued with a survivor's keys, because a majority of its voters had lost their data. The last changes before that, including deletions, can be missing.",
   'restore-backup': 'resumed from its backup. The last writes before that can be missing.',
+  takeover: 'continued without a majority after CLUSTER FAILOVER TAKEOVER. The last writes before that can be missing.',
 };
 
 /** Returns a summary, followed by the operator's choices. */
@@ -65,7 +66,7 @@ export function showQuorum(overview) {
   if (ageMs !== undefined) {
     // The text is an alert, so it changes only once a minute.
     const age = ageMs < 60_000 ? 'Less than a minute' : span(60 * Math.floor(ageMs / 60_000));
-    setText('loss', `${age} ago, the cluster ${pastEffects[recovery.last.action]}`);
+    setText('loss', `${age} ago, the cluster ${pastEffects[recovery.last.cause]}`);
   }
   byId('renewals').hidden = !renewals || ageMs !== undefined;
   setText('renewals', `A majority of this cluster has lost its data ${counted(renewals, 'time')} so far.`);
