@@ -1,3 +1,5 @@
+import { shareAcrossCopies } from '#base';
+
 /** The values of `CacheError.code`. */
 export type CacheErrorCode =
   /** Another process is using the listen address. */
@@ -45,6 +47,10 @@ export type CacheErrorCode =
 
 /** A runtime error. `cause` holds the underlying error. Invalid arguments throw an `ArgumentError` instead. */
 export class CacheError extends Error {
+  static {
+    shareAcrossCopies(CacheError, 'CacheError');
+  }
+
   override readonly name = 'CacheError';
   readonly code: CacheErrorCode;
   /** For `writes-lost`, the first 1,000 affected keys. */

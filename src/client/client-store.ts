@@ -15,6 +15,11 @@ export interface ClientStoreOptions {
 const optionNames: Known<ClientStoreOptions> = { prefix: true };
 /** Number of values that `iterator` reads in one call. */
 const keysPerPage = 100;
+/**
+ * Follows a value whose key arrived without its namespace, as with Keyv 5's `useKeyPrefix: false`. The store cannot read
+ * that option, and `iterator` must return each key as it arrived. JSON parsers ignore this white space.
+ */
+const addedNamespaceMark = '\t\r\t';
 
 /**
  * Lets you use a dcache cluster as the `store` for bcache or Keyv 5 and 6, and therefore for cache-manager and NestJS.
@@ -37,10 +42,6 @@ export class ClientStore {
   /** Every namespace that was ever assigned, which reveals whether several Keyv instances share this store. */
   readonly #namespaces = new Set<string | undefined>();
   #keyvInstanceCount = 0;
-  /**
-   * Whether this store must add the namespace itself, because keys arrive without it, as with `useKeyPrefix: false`.
-   */
-  #addsNamespace = false;
 
   constructor(client: Client, options: ClientStoreOptions = {}) {
     checkKnown('new ClientStore', options, optionNames);
@@ -68,7 +69,7 @@ export class ClientStore {
   get<Value = string>(key: string): Promise<Value | undefined>;
   get(key: string): Promise<string | undefined>;
   async get(key: string): Promise<string | undefined> {
-    return toText(await this.#client.get(this.#toStoredKey(key)));
+    return this.#withoutMark(toText(await this.#client.get(this.#toStoredKey(key))));
   }
 
   getMany<Value = string>(keys: string[]): Promise<(Value | undefined)[]>;
@@ -77,7 +78,7 @@ export class ClientStore {
     const pages = [];
     for (let at = 0; at < keys.length; at += maxManyKeys)
       pages.push(this.#read(keys.slice(at, at + maxManyKeys).map((key) => this.#toStoredKey(key))));
-    return (await Promise.all(pages)).flat();
+    return (await Promise.all(pages)).flat().map((value) => this.#withoutMark(value));
   }
 
   /**
@@ -86,7 +87,9 @@ export class ClientStore {
    */
   async set(key: string, value: string, ttl?: number): Promise<void> {
     try {
-      await this.#client.set(this.#toStoredKey(key), value, { ttlMs: toTtlMs(ttl) });
+      await this.#client.set(this.#toStoredKey(key), this.#lacksNamespace(key) ? value + addedNamespaceMark : value, {
+        ttlMs: toTtlMs(ttl),
+      });
     } catch (error) {
       if (!isTooLarge(error)) throw error;
       // The value is too large. Delete the old one, because a miss is better than a stale value.
@@ -140,10 +143,12 @@ export class ClientStore {
   /** Iterates over the key-value pairs in a namespace. */
   async *iterator(namespace: string | undefined = this.#namespace): AsyncGenerator<[key: string, value: string], void> {
     const scanPrefix = this.#requireScanPrefix('iterator', namespace);
-    const addedPrefixLength = (this.#addsNamespace ? scanPrefix : this.#prefix).length;
     for await (const keys of this.#pages(scanPrefix))
-      for (const [at, value] of (await this.#read(keys)).entries())
-        if (value !== undefined) yield [keys[at]!.slice(addedPrefixLength), value];
+      for (const [at, value] of (await this.#read(keys)).entries()) {
+        if (value === undefined) continue;
+        const unmarked = this.#withoutMark(value)!;
+        yield [keys[at]!.slice((unmarked === value ? this.#prefix : scanPrefix).length), unmarked];
+      }
   }
 
   /** Whether several instances of Keyv 5 have overwritten each other's namespace. */
@@ -160,11 +165,17 @@ export class ClientStore {
     );
   }
 
-  /** Adds the prefix to a key. If the key lacks its namespace, adds that too, and sets `#addsNamespace`. */
+  #lacksNamespace(key: string): boolean {
+    return Boolean(this.#namespace) && !this.#isShared && !key.startsWith(`${this.#namespace}:`);
+  }
+
+  /** Adds the prefix to a key, and the namespace if the key does not have it. */
   #toStoredKey(key: string): string {
-    if (!this.#namespace || this.#isShared || key.startsWith(`${this.#namespace}:`)) return this.#prefix + key;
-    this.#addsNamespace = true;
-    return `${this.#prefix}${this.#namespace}:${key}`;
+    return this.#lacksNamespace(key) ? `${this.#prefix}${this.#namespace}:${key}` : this.#prefix + key;
+  }
+
+  #withoutMark(value: string | undefined): string | undefined {
+    return this.#namespace && value?.endsWith(addedNamespaceMark) ? value.slice(0, -addedNamespaceMark.length) : value;
   }
 
   /** Yields the stored keys in pages. Skips keys that are not UTF-8, which this store cannot have written. */

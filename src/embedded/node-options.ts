@@ -43,7 +43,7 @@ function hashSecrets(list: string): string {
 }
 
 /** Returns a hash of the backup location, which processes compare through the data directory. */
-export function backupIdOf({ backup = '' }: ResolvedOptions): string {
+export function backupIdOf({ backup = '' }: Pick<ResolvedOptions, 'backup'>): string {
   return hashOf(backup);
 }
 

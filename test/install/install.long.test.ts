@@ -128,14 +128,21 @@ test('the tarball contains both commands and the libraries, as ES modules and Co
   assert.equal(told, 'one\n', 'two processes are one cache');
 });
 
-test('import and require load the same classes from every entry point', async () => {
+test('require works while import is loading the same entry point, and instanceof recognizes the errors of both', async () => {
   const text = `
     const entries = Object.keys(require('dcache/package.json').exports).filter((entry) => entry !== './package.json');
     Promise.all(entries.map(async (entry) => {
-      const [required, imported] = [require('dcache' + entry.slice(1)), await import('dcache' + entry.slice(1))];
-      return Object.keys(imported).every((name) => required[name] === imported[name]);
-    })).then((results) => console.log(results.length > 10, results.every(Boolean)));`;
-  assert.equal(await program(app, 'same.cjs', text), 'true true\n');
+      const importing = import('dcache' + entry.slice(1));
+      await new Promise(setImmediate);
+      const [required, imported] = [require('dcache' + entry.slice(1)), await importing];
+      const errors = Object.keys(imported).filter((name) => name.endsWith('Error'));
+      return errors.map((name) => new required[name]() instanceof imported[name] && new imported[name]() instanceof required[name]);
+    })).then((results) => console.log(results.length > 10, results.flat().length > 5, results.flat().every(Boolean)));`;
+  assert.equal(await program(app, 'same.cjs', text), 'true true true\n');
+  await writeFile(join(app, 'plugin.cjs'), "require('dcache/client');");
+  await writeFile(join(app, 'plugin.mjs'), "import 'dcache/client';");
+  const plugins = "await Promise.all([import('./plugin.cjs'), import('./plugin.mjs')]); console.log('loaded');";
+  assert.equal(await program(app, 'plugins.mjs', plugins), 'loaded\n');
 });
 
 test('the tarball has nothing that makes npm or Yarn warn during its installation', async () => {

@@ -234,6 +234,7 @@ export class Admin {
         expired: Number(response.expired),
         skipped: Number(response.skipped),
         evicted: Number(response.evicted),
+        dropped: Number(response.dropped),
       };
     } catch (error) {
       if (!(error instanceof AttemptError)) throw error;

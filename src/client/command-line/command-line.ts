@@ -101,7 +101,7 @@ export const ExitCode = {
   unavailable: 5,
   /** The write may or may not have been applied. */
   unknownOutcome: 6,
-  /** An import or export skipped some data, or its source and target differ. */
+  /** An import or export skipped some data, its source and target differ, or entries of a restore did not fit. */
   incomplete: 7,
 } as const;
 export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];

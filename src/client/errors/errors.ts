@@ -1,3 +1,4 @@
+import { shareAcrossCopies } from '#base';
 import { type CallFailure, Status } from '#grpc/client';
 import {
   type ErrorCode,
@@ -34,6 +35,10 @@ export type ClientErrorCode =
 
 /** The error for a failed request. A missing key is not an error: the call returns `undefined` or `false` instead. */
 export class ClientError extends Error {
+  static {
+    shareAcrossCopies(ClientError, 'ClientError');
+  }
+
   override readonly name = 'ClientError';
   readonly code: ClientErrorCode;
   /** Why the request received no response, if known. */

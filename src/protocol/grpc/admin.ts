@@ -86,6 +86,8 @@ export interface RestoreResult {
   readonly skipped: number;
   /** Entries that were written and then evicted, because the cache is smaller than the snapshot. */
   readonly evicted: number;
+  /** How many of the skipped entries did not fit. If this or `evicted` is above 0, the restore is incomplete. */
+  readonly dropped: number;
 }
 
 /** The size and log position of a saved snapshot. */
@@ -248,6 +250,7 @@ export function grpcRestored(result: RestoreResult): SnapshotRestoreResponse {
     expired: BigInt(result.expired),
     skipped: BigInt(result.skipped),
     evicted: BigInt(result.evicted),
+    dropped: BigInt(result.dropped),
   });
 }
 

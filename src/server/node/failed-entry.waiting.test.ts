@@ -82,7 +82,9 @@ test('if all nodes stop at an entry, the flag in their error starts them with al
 test('a node in memory that cannot apply an entry saves its data in a file that only its owner can read', async (t) => {
   plantFault(t);
   const addr = `127.0.0.1:${await freePort()}`;
-  const { servers, errors, stop } = await start([{ http: true, standalone: true, addr, rpcPort: 0, dataDir: folder }]);
+  const { servers, errors, stop } = await start([
+    { http: true, standalone: true, addr, rpcPort: 0, dataDir: folder, inMemory: true },
+  ]);
   t.after(stop);
   await servers[0]!.write(set('before', 'kept'));
   await assert.rejects(servers[0]!.write(set('fatal', '1')));

@@ -48,9 +48,8 @@ export async function isLive(args: readonly string[], environment: NodeJS.Proces
  */
 export async function isOwnerLive(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<boolean> {
   try {
-    const { port, key } = JSON.parse(
-      readText(`${plainSetting('data-dir', args, environment)}/dcache.private/owner`),
-    ).questions;
+    const dataDir = plainSetting('data-dir', args, environment) ?? environment['DCACHE_DEFAULT_DATA_DIR'];
+    const { port, key } = JSON.parse(readText(`${dataDir}/dcache.private/owner`)).questions;
     await probe('127.0.0.1', port, `${key} status\n`);
     return true;
   } catch {

@@ -144,6 +144,21 @@ test('a restore succeeds while the leader is killed and clients write, and all n
   await cluster.converged();
 });
 
+test('a restore exits with 7 if entries did not fit', async (t) => {
+  const source = await Cluster.start(1);
+  t.after(() => source.destroy());
+  await using writer = new Client({ address: addressOf(source.nodes[0]!) });
+  await writer.setMany(Array.from({ length: 40 }, (_, at) => ({ key: `session:${at}`, value: 'x'.repeat(50_000) })));
+  const target = await Cluster.start(1, ['--max-bytes', '1mb']);
+  t.after(() => target.destroy());
+  const [from, into] = [source, target].map(
+    ({ nodes }) => `"${process.execPath}" "${clientBin}" --addr ${addressOf(nodes[0]!)}`,
+  );
+  const { code, stdout } = await run('sh', ['-c', `${from} snapshot-save - | ${into} snapshot-restore -`]);
+  assert.equal(code, 7);
+  assert.match(stdout, /evicted because the cache is smaller/);
+});
+
 test('a snapshot can be passed through a pipe into another cluster', async () => {
   // This key could expire between the save and the restore.
   await client.delete('brief');
@@ -155,7 +170,7 @@ test('a snapshot can be passed through a pipe into another cluster', async () =>
     const { code, stdout, stderr } = await run('sh', ['-c', `${from} | ${into}`]);
     assert.equal(code, 0, stderr);
     const { entries } = await client.admin.status();
-    assert.deepEqual(JSON.parse(stdout), { restored: entries, expired: 0, skipped: 0, evicted: 0 });
+    assert.deepEqual(JSON.parse(stdout), { restored: entries, expired: 0, skipped: 0, evicted: 0, dropped: 0 });
     await using there = new Client({ address: addressOf(target) });
     assert.deepEqual((await there.get('left-7'))?.length, (await client.get('left-7'))?.length);
   } finally {

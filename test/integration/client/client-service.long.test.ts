@@ -217,6 +217,13 @@ test('Keyv clears only its own namespace, and nothing if that is not known', asy
     await keyv.clear();
     assert.equal(await keyv.get('a'), undefined);
   }
+  for (const useKeyPrefix of [true, false]) {
+    const open = () => new Keyv5(new ClientStore(client), { ...options, useKeyPrefix });
+    await open().set('a:b', 1);
+    assert.deepEqual(await Array.fromAsync(open().iterator!(undefined)), [['a:b', 1]], 'a new store knows the keys');
+    assert.match((await open().store.get('users:a:b'))!, /^\{.*\}$/);
+    await open().clear();
+  }
   const store = new ClientStore(client);
   await assert.rejects(store.clear(), /give Keyv a namespace/);
   const [users] = ['users', 'orders'].map((namespace) => new Keyv5({ store, namespace, throwOnErrors: true }));

@@ -179,6 +179,18 @@ test('a write needs proof that the node belongs to this application, and a bulk 
   );
 });
 
+test('a write fails if the variables name an embedded node, and a server has the default address', async (t) => {
+  const { start, client, cwd } = application(t);
+  await start({ dataDir: join(cwd, 'data') });
+  // This fails if the port is taken, so that the command can never reach someone else's server.
+  const server = createServer((socket) => socket.destroy()).listen(9200, 'localhost');
+  await once(server, 'listening');
+  t.after(() => server.close());
+  for (const variable of ['DCACHE_DATA_DIR', 'DCACHE_DEFAULT_DATA_DIR'])
+    assert.match(await client('delete k', { [variable]: 'data' }), /^1 .*a server is listening at the default address/);
+  assert.match(await client('--data-dir data set k v'), /^0 /);
+});
+
 test('DCACHE_DATA_DIR leads to a node that has registered in another container', async (t) => {
   const { start, client, cwd } = application(t);
   await start({ dataDir: join(cwd, 'data') });

@@ -141,10 +141,10 @@ test('a crashed node is removed, and a node that joined while there was no leade
 });
 
 // Fault 2: term, vote and log were always in memory, because --in-memory and --data-dir were ignored.
-test('a killed cluster keeps its data with --in-memory=false, and writes nothing to disk in memory', async () => {
+test('a killed cluster keeps its data with --data-dir, and writes nothing to disk in memory', async () => {
   const unused = join(folder, 'unused');
-  const memory = await Node.create('memory', ['--data-dir', unused]);
-  const disk = await Node.create('disk', ['--in-memory=false', '--data-dir', join(folder, 'disk')]);
+  const memory = await Node.create('memory', ['--in-memory', '--data-dir', unused]);
+  const disk = await Node.create('disk', ['--data-dir', join(folder, 'disk')]);
   try {
     for (const node of [memory, disk]) node.start('--bootstrap');
     for (const node of [memory, disk])

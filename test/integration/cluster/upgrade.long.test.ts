@@ -433,61 +433,17 @@ for (const place of ['log', 'snapshot'])
     }
   });
 
-test('tokens can be given to a running cluster node by node, and then each node must prove that it has one', {
-  skip: onlyInFullRun,
-}, async () => {
-  const tokens = join(folder, 'tokens');
-  writeFileSync(tokens, 'a-token-of-the-cluster-1\n');
-  const nodes: Node[] = [];
-  for (const name of ['node1', 'node2', 'node3'])
-    nodes.push(await Node.create(name, ['--in-memory=false', '--data-dir', join(folder, `tokens-${name}`)]));
-  const joins = nodes.flatMap((node) => ['--join', node.serfAddress]);
-  const headers = { authorization: 'Bearer a-token-of-the-cluster-1' };
-  /** Waits until the node sees three voters. */
-  const formed = (node: Node): Promise<unknown> =>
-    eventually(`${node.name} sees three voters`, async () => {
-      const { text } = await http(node.rpcPort, 'GET', '/-/servers', { headers });
-      return text.match(/"voteStatus":"Voter"/g)?.length === 3;
-    });
-  const [first, second, third] = nodes as [Node, Node, Node];
-  try {
-    for (const node of nodes) node.start(...(node === first ? ['--bootstrap'] : joins));
-    await formed(third);
-    assert.equal((await http(first.rpcPort, 'PUT', '/before', { body: 'kept' })).status, 200);
-    for (const node of nodes) {
-      assert.equal(await node.stop(), 0, node.output);
-      node.start(...joins, '--auth-token-file', tokens);
-      await formed(node);
-      assert.equal((await http(node.rpcPort, 'GET', '/before', { headers })).text, 'kept');
-    }
-    assert.match(
-      first.output,
-      /accepted node3 without authentication; until all nodes have tokens, .*; give node3 the same/,
-    );
-    for (const node of nodes) await eventually('proofs are required', () => /all peers must/.test(node.output));
-    await third.stop();
-    third.start(...joins);
-    await eventually('it is refused', () =>
-      /"fault":"node3: peer authentication failed, because the nodes have no administrator's token/.test(
-        first.output + second.output,
-      ),
-    );
-  } finally {
-    await Promise.all(nodes.map((node) => node.kill()));
-  }
-});
-
-test('version 0.10.0 is refused with the way to upgrade it', {
+test('version 0.13.0 is refused with the way to upgrade it', {
   skip: onlyInFullRun || whyNotReleased(),
 }, async () => {
   const cluster = await Cluster.start(1);
   const [first] = cluster.nodes as [Node];
   const old = await Node.create('old');
   try {
-    old.bin = (await builtRelease(released.at(-12))).server;
+    old.bin = (await builtRelease(released.at(-15))).server;
     old.start('--join', first.serfAddress);
     await eventually('it is refused', () =>
-      /old runs a version before 0\.11\.0; upgrade every node to 0\.11\.0 first/.test(first.output),
+      /old runs a version before 0\.14\.0; upgrade every node to 0\.14\.0 first/.test(first.output),
     );
     assert.equal((await first.set('a', '1')).status, 200);
   } finally {

@@ -97,8 +97,8 @@ for (const inMemory of [true, false])
           await assertExcluded(stranger, members);
         });
 
+    // In memory, a restart of all nodes is a new cluster. `--insecure` then cannot tell who belongs to it.
     for (const restartCount of [1, 2])
-      // In memory, a restart of all nodes is a new cluster. `--insecure` then cannot tell who belongs to it.
       for (const isStrangerFirst of [true, false])
         for (const insecure of inMemory && restartCount === 2 ? [false] : [false, true])
           test(`the stranger starts ${isStrangerFirst ? 'before' : 'after'} ${restartCount} of 2 members restart${insecure ? ' with --insecure' : ''}`, async (t) => {

@@ -3,7 +3,10 @@
 {{- $old := (lookup "v1" "Secret" .Release.Namespace (include "dcache.fullname" .)).data | default dict -}}
 {{- $password := .Values.auth.password | default (get $old "redis-password" | b64dec) | default (randAlphaNum 32) -}}
 {{- $reader := get $old "metrics-token" | b64dec | default (randAlphaNum 32) -}}
-{{- $tokens := concat (list (printf "name=redis-password role=admin %s" $password) (printf "read %s" $reader)) .Values.auth.extraTokens -}}
+{{- /* Scripts read the first line as a token. It needs attributes only if the server would not accept it alone. */ -}}
+{{- $isBare := and (regexMatch "^[\\w.~+/-]+=*$" $password) (regexMatch "\\d|[a-z].*[A-Z]|[A-Z].*[a-z]" $password) (not (regexMatch "(?i)^(read|name=|role=|prefix=)" $password)) -}}
+{{- $first := ternary $password (printf "name=redis-password role=admin %s" $password) $isBare -}}
+{{- $tokens := concat (list $first (printf "read %s" $reader)) .Values.auth.extraTokens -}}
 apiVersion: v1
 kind: Secret
 metadata:

@@ -102,7 +102,7 @@ spec:
                 --in-memory={{ not .Values.persistence.enabled }} --data-dir /data --max-connections {{ int $new.maxConnections }} \
                 --stop-wait {{ $stopWait }}s{{ if $stopWait }} --remove-failed-after 720h{{ end }} \
                 --max-bytes {{ .Values.maxBytes }}{{ if $new.applyMaxBytes }} --apply-max-bytes{{ end }}
-                {{- with .Values.eviction }} --eviction {{ . }}{{ end }}
+                {{- with kindIs "string" .Values.eviction | ternary .Values.eviction (ternary "none" "volatile" .Values.persistence.enabled) }} --eviction {{ . }}{{ end }}
                 {{- if .Values.auth.enabled }} --auth-token-file /etc/dcache/tokens{{ else }} --insecure{{ end }}
                 {{- range .Values.extraArgs }} {{ ternary . (toJson .) (kindIs "string" .) | replace "'" "'\\''" | squote }}{{ end }}
           env:

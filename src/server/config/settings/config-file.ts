@@ -5,7 +5,7 @@ import type { SourceValues } from './effective.ts';
 import { readEnvironment } from './environment.ts';
 import { describeParseError, parsers } from './file-formats.ts';
 import { hasInvisibleEdge, invisibleCharacterIn } from './invisible-characters.ts';
-import { settingNamed, settings } from './settings.ts';
+import { isSecretOrLocation, settingOfKey, settings } from './settings.ts';
 import type { Setting } from './table.ts';
 import type { RawValue } from './values.ts';
 
@@ -42,7 +42,8 @@ export async function readConfigFile(path: string): Promise<FileValues> {
   if (!parsers[format] && !isDotenv)
     throw new TypeError(`${name} has an unknown format; the supported formats are ${formats}`);
   const text = readTextFile(path, name, maxFileBytes);
-  if (text.includes('\ufffd')) throw new TypeError(`${name} is not a UTF-8 text file; save it as UTF-8`);
+  // Comments and other programs' lines may have any 8-bit encoding. `expandPlaceholders` checks the values in use.
+  if (text.includes('\0')) throw new TypeError(`${name} is not a UTF-8 text file; save it as UTF-8`);
   if (/^\s*(```|~~~)/.test(text))
     throw new TypeError(`${name} begins with a Markdown code fence; remove the first and the last line`);
   try {
@@ -50,7 +51,9 @@ export async function readConfigFile(path: string): Promise<FileValues> {
     return { source: 'file', placeOf: () => path, ...contents };
   } catch (error) {
     // Point out invisible characters, which cause confusing errors in a file that looks correct in an editor.
-    const cause = invisibleCharacterIn(text);
+    const cause = text.includes('\ufffd')
+      ? 'it is not a UTF-8 text file; save it as UTF-8'
+      : invisibleCharacterIn(text);
     if (!cause) throw error;
     throw new TypeError(`${name}: ${cause}. This may be the cause of the following error: ${(error as Error).message}`);
   }
@@ -80,8 +83,10 @@ async function readDotenv(file: ConfigFile): Promise<Contents> {
   const { variables, quoted, statements } = parseDotenv(file.text);
   const keys = Object.keys(variables);
   const usesPrefix = keys.some(hasPrefix);
-  const isShared = keys.some((key) => !settingOf(key)) && (usesPrefix || !keys.some(settingOf));
-  const warnings = checkDotenv(statements, file.name, /* isShared */ isShared && usesPrefix);
+  const isShared = keys.some((key) => !settingOfKey(key)) && (usesPrefix || !keys.some(settingOfKey));
+  const warnings = checkDotenv(statements, file.name, isShared, (key) =>
+    isShared && !hasPrefix(key) ? undefined : settingOfKey(key),
+  );
   if (!isShared) return { variables, quoted, values: toSettingValues(variables, file), warnings };
   const environment = readEnvironment(variables, file.name);
   const hints = usesPrefix
@@ -92,7 +97,7 @@ async function readDotenv(file: ConfigFile): Promise<Contents> {
 
 function ignoredKeyWarnings(keys: readonly string[], { name }: ConfigFile, advice: string): string[] {
   return keys
-    .filter((key) => !hasPrefix(key) && settingOf(key))
+    .filter((key) => !hasPrefix(key) && settingOfKey(key))
     .map((key) => `${name} also has settings for other programs, so ${key} has no effect; ${advice}`);
 }
 
@@ -100,7 +105,7 @@ function ignoredKeyWarnings(keys: readonly string[], { name }: ConfigFile, advic
 function toSettingValues(section: Record<string, unknown>, file: ConfigFile): Map<string, RawValue> {
   const values = new Map<string, RawValue>();
   for (const [key, parsedValue] of Object.entries(section)) {
-    const setting = settingOf(key) ?? throwUnknownKey(key, file);
+    const setting = settingOfKey(key) ?? throwUnknownKey(key, file);
     const { name, kind, choices, isSecret } = setting;
     const invalid = (problem: string): TypeError => new TypeError(`${file.name}: ${key} ${problem}`);
     // A list parses as null if all of its items are commented out.
@@ -111,8 +116,10 @@ function toSettingValues(section: Record<string, unknown>, file: ConfigFile): Ma
     if (isEmpty && protectsData(setting)) throw invalid('has no value; set one, or remove the key');
     const value = isEmpty ? '' : parsedValue;
     // TOML and HCL lose a number's spelling, so the name 1.10 would become 1.1.
-    if (typeof value === 'number' && (kind === 'text' || isSecret))
+    if (typeof value === 'number' && (kind === 'text' || isSecret) && !isPlainInteger(value, key, file))
       throw invalid('must be a string, but is a number; put the value in double quotes');
+    const syntaxMistake = typeof value === 'string' && findKeptSyntax(value, setting, file.format);
+    if (syntaxMistake) throw invalid(syntaxMistake);
     const isList = Array.isArray(value) && value.every((part) => typeof part === 'string');
     if (typeof value === 'object' && !isList)
       throw invalid('must be a string, a number, a boolean or a list of strings');
@@ -126,6 +133,23 @@ function toSettingValues(section: Record<string, unknown>, file: ConfigFile): Ma
   return values;
 }
 
+/** Whether the file spells a number as it is printed, unlike `007`, `0x1F` or `1.0`. `key` is a valid setting name. */
+function isPlainInteger(value: number, key: string, { text }: ConfigFile): boolean {
+  return Number.isSafeInteger(value) && new RegExp(`(?<![\\w-])${key}["']?\\s*=\\s*${value}(?![\\w.])`).test(text);
+}
+
+/** Describes quotes or a comment that the format's rules have made part of the value. */
+function findKeptSyntax(value: string, setting: Setting, format: string): string | undefined {
+  const isQuoted = /^(["']).*\1(\s*[#;].*)?$/s.test(value.trim());
+  if (format === '.ini' && isQuoted)
+    return 'keeps its quotes, because a comment follows them; move the comment to its own line';
+  if (format !== '.properties') return undefined;
+  if (isQuoted) return 'has quotes, which are part of the value in a properties file; remove them';
+  if (isSecretOrLocation(setting) && /\s[#;!]/.test(value))
+    return 'has a comment, which is part of the value in a properties file; move it to its own line';
+  return undefined;
+}
+
 /** Whether a value that a template failed to fill in could expose or lose data, by switching the setting off. */
 function protectsData({ name, group, isSecret = false }: Setting): boolean {
   return isSecret || group === 'security' || group === 'disk' || name === 'first-start-file';
@@ -137,11 +161,6 @@ function isSection(value: unknown): value is Record<string, unknown> {
 
 function hasPrefix(key: string): boolean {
   return /^DCACHE_/i.test(key);
-}
-
-function settingOf(key: string): Setting | undefined {
-  const name = key.replace(/^DCACHE_/i, '').replaceAll('_', '-');
-  return settingNamed(name.toLowerCase());
 }
 
 /** A secret on a line of its own can parse as a key, so a key is shown only if it consists of short words. */

@@ -2,11 +2,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import dotenv from 'dotenv';
 import { checkDotenv, parseDotenv } from './dotenv.ts';
+import { settingOfKey } from './settings.ts';
+
+const settingOf = (name: string) => (/^DCACHE_/i.test(name) ? settingOfKey(name) : undefined);
 
 /** The warnings about a shared file, or its error. */
 function messagesOf(text: string): string[] {
   try {
-    return checkDotenv(parseDotenv(text).statements, '.env', true);
+    return checkDotenv(parseDotenv(text).statements, '.env', true, settingOf);
   } catch (error) {
     return [(error as Error).message];
   }
@@ -36,7 +39,7 @@ test('a heading does not swallow the next assignment, and a quoted value keeps s
     const text = ['Cache:', 'DCACHE_ID=a', 'TEXT="b', 'c:', 'd=e"'].join(end);
     assert.deepEqual([parseDotenv(text).variables, messagesOf(text)], [{ DCACHE_ID: 'a', TEXT: 'b\nc:\nd=e' }, []]);
   }
-  assert.deepEqual(checkDotenv(parseDotenv('Cache:\nDCACHE_ID=a').statements, '.env', false), []);
+  assert.deepEqual(checkDotenv(parseDotenv('Cache:\nDCACHE_ID=a').statements, '.env', false, settingOf), []);
 });
 
 test('a line that mentions a setting takes effect, or causes a message with a line number and without its value', () => {

@@ -1,6 +1,8 @@
 /* The reader of dotenv files, for `--conf`, `--dotenv` and `--env-file`. Messages never quote a value. */
 import dotenv from 'dotenv';
 import { invisibleCharacterIn } from './invisible-characters.ts';
+import { isSecretOrLocation } from './settings.ts';
+import type { Setting } from './table.ts';
 
 /** A line, or all lines of an assignment whose value spans several. */
 export interface Statement {
@@ -29,6 +31,12 @@ const statement = new RegExp(`^(?:${assignment}${quotedValue}|${valueOnNextLine}
 /** Matches a line that begins with `DCACHE_`, ignoring `export` and stray punctuation. */
 const dcacheLine = /^[^\w#]*(?:export\s+)?DCACHE_/i;
 
+/** Matches an unquoted value with a `#` that follows no space. Docker Compose keeps the rest, but the library drops it. */
+const cutValue = /^[^=:]*[=:][^\S\n]*(?=[^\s"'`])[^#\n]*(?<!\s)#/;
+
+/** Matches an assignment that was appended to a file without a final line break. */
+const joinedAssignment = /(?<=[a-z\d])DCACHE_\w+(?==)/;
+
 /**
  * Parses a dotenv file. The library skips invalid lines and reports no positions, so it gets one statement at a time.
  * This also keeps it from reading the line after a heading such as `Cache:` as that heading's value.
@@ -51,25 +59,39 @@ export function parseDotenv(content: string): Dotenv {
 }
 
 /**
- * Throws a `TypeError` for a line that is invalid or repeats a variable. In a shared file, this applies only to lines
- * that begin with `DCACHE_`. Returns a warning for each other line that seems to assign such a variable, but does not.
+ * Throws a `TypeError` for a line that is invalid, repeats a variable, or would be misread. In a shared file, this
+ * applies only to the variables for which `settingOf` returns a setting, and to broken lines that begin with `DCACHE_`.
+ * Returns a warning for each other line that seems to assign such a variable, but does not.
  */
-export function checkDotenv(statements: readonly Statement[], file: string, isShared: boolean): string[] {
-  const names = new Set<string | undefined>();
+export function checkDotenv(
+  statements: readonly Statement[],
+  file: string,
+  isShared: boolean,
+  settingOf: (variable: string) => Setting | undefined,
+): string[] {
+  const names = new Set<string>();
+  const invalid = (problem: string): TypeError => new TypeError(`${file} is invalid: ${problem}`);
   return statements.flatMap(({ text, line, name, value }) => {
-    const isHeading = name === undefined && /^\s*[\w.-]+:\s*$/.test(text);
+    const joined = joinedAssignment.exec(text)?.[0];
+    if (joined && settingOf(joined))
+      throw invalid(`line ${line}: ${joined} is joined to the text before it; put it on its own line`);
     if (/^\s*(#|$)/.test(text)) return [];
-    if (dcacheLine.test(text) || !(isShared || isHeading)) {
-      const invalid = (problem: string): TypeError => new TypeError(`${file} is invalid: ${problem}`);
-      if (name === undefined)
+    const isHeading = /^\s*[\w.-]+:\s*$/.test(text);
+    if (name === undefined && (dcacheLine.test(text) || !(isShared || isHeading)))
+      throw invalid(
+        invisibleCharacterIn(text, line) ?? `line ${line} is not key=value; correct it, or put # before it`,
+      );
+    const setting = name === undefined ? undefined : settingOf(name);
+    if (setting) {
+      if (names.has(name!)) throw invalid(`line ${line}: this key occurs twice`);
+      names.add(name!);
+      if (isSecretOrLocation(setting) && cutValue.test(text))
         throw invalid(
-          invisibleCharacterIn(text, line) ?? `line ${line} is not key=value; correct it, or put # before it`,
+          `line ${line}: # would cut the value short; put the value in single quotes, or a space before a comment`,
         );
-      if (names.has(name)) throw invalid(`line ${line}: this key occurs twice`);
-      names.add(name);
     }
     // In a value, a bare name may be ordinary text.
-    const mention = (name ? /(?<![\w${])DCACHE_\w+(?=\s*[=:])/ : /(?<![\w${])DCACHE_\w+/).exec(name ? value : text);
+    const mention = (name ? /(?<![_${])DCACHE_\w+(?=\s*[=:])/ : /(?<![\w${])DCACHE_\w+/).exec(name ? value : text);
     if (!mention) return [];
     const reason = name ? 'is part of a value; check the quotes, and put it on its own line' : 'is not assigned';
     return `${file} line ${line}: ${mention[0]} has no effect, because it ${reason}`;

@@ -3,6 +3,8 @@
  * CommonJS libraries are used through `default`, because that is their only export in the published bundle.
  */
 
+import { isSecretOrLocation, settingOfKey } from './settings.ts';
+
 /**
  * A syntax error with a message of our own. A library's message must never be shown, because it can quote the file,
  * which can contain secrets.
@@ -96,7 +98,10 @@ async function parseHcl(text: string): Promise<unknown> {
   });
 }
 
-/** Parses INI. Rejects repeated keys and lines without `=`, which the library accepts, except in others' sections. */
+/**
+ * Parses INI. Except in others' sections, rejects what the library would accept silently: repeated keys, lines without
+ * `=`, and a secret or location that a comment character cuts short.
+ */
 async function parseIni(text: string): Promise<unknown> {
   const parsed = (await import('ini')).default.parse(text);
   const isShared = Object.hasOwn(parsed, 'dcache');
@@ -110,6 +115,9 @@ async function parseIni(text: string): Promise<unknown> {
     if (key === undefined) throw new FileSyntaxError(`line ${index + 1} is not key=value or [dcache]`);
     if (keys.has(key)) throw new FileSyntaxError(`line ${index + 1}: this key occurs twice`);
     keys.add(key);
+    const setting = settingOfKey(key);
+    if (setting && isSecretOrLocation(setting) && /^[^=]*=\s*(?=[^\s"'])[^#;]*(?<![\s\\])[#;]/.test(line))
+      throw new FileSyntaxError(`line ${index + 1}: # or ; would cut the value short; put the value in double quotes`);
   }
   return parsed;
 }

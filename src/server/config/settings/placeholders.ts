@@ -42,7 +42,12 @@ export function expandPlaceholders(
       warn: (text) => warnings.push(`${label} ${text}`),
       invalid: (text) => new TypeError(`${label} ${text}`),
     };
-    const replace = (text: string): string => expandOne(text, expansion);
+    const replace = (template: string): string => {
+      const text = expandOne(template, expansion);
+      if (source === 'file' && text.includes('\ufffd'))
+        throw expansion.invalid('is not valid UTF-8; save the file as UTF-8');
+      return text;
+    };
     return { ...value, written: typeof written === 'string' ? replace(written) : written.map(replace) };
   };
   const expanded = effective.map((value) => (value.setting.isSecret ? value : expand(value, expandText)));

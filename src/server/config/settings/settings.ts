@@ -43,6 +43,17 @@ export function settingNamed(name: string): Setting | undefined {
   return settings.find((setting) => setting.name === name || setting.alias === name);
 }
 
+/** The setting that a key in a file refers to, such as `rpc_port` or `DCACHE_RPC_PORT`. */
+export function settingOfKey(key: string): Setting | undefined {
+  const name = key.replace(/^DCACHE_/i, '').replaceAll('_', '-');
+  return settingNamed(name.toLowerCase());
+}
+
+/** Whether a setting is a secret or a location. A misread value then causes no error, but exposes or misplaces data. */
+export function isSecretOrLocation({ isSecret = false, placeholder = '' }: Setting): boolean {
+  return isSecret || ['file', 'directory', 'url'].includes(placeholder);
+}
+
 /** Returns a function that names each setting as the user spelled it in `args`, or else by its documented flag. */
 export function flagNames(args: readonly string[]): SettingNames {
   // Strip each flag's leading dashes and its `=value`.

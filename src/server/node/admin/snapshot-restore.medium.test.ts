@@ -74,6 +74,7 @@ test('a file is restored however it was split, with expiry times, flags and larg
       expired: 0,
       skipped: 0,
       evicted: 0,
+      dropped: 0,
     });
     const brief = machine.read(utf8('brief'));
     assert.equal(brief?.expiresAtMs, 5_000, 'it expires when it would have');
@@ -88,7 +89,7 @@ test('values keep their expiry time if their write is late or repeated, and repl
   const { machine, restore } = target(2_000, (_, at) => (at % 2 === 0 ? 'unknown-outcome' : undefined), undefined, 700);
   machine.store.set(utf8('key-0'), utf8('newer'), { revision: 1 });
   const result = await restore.run(read(file({ ...many, due: { ...saved, expiresAtMs: 2_500 } })), false);
-  assert.deepEqual(result, { restored: 3_000, expired: 0, skipped: 1, evicted: 0 });
+  assert.deepEqual(result, { restored: 3_000, expired: 0, skipped: 1, evicted: 0, dropped: 0 });
   assert.equal(machine.read(utf8('key-1'))?.expiresAtMs, 5_000);
   assert.equal(machine.read(utf8('key-0'))?.expiresAtMs, 0);
   assert.equal(machine.read(utf8('due')), undefined);
@@ -97,7 +98,13 @@ test('values keep their expiry time if their write is late or repeated, and repl
 test('entries that have expired since the snapshot are not restored', async () => {
   const bytes = file({ brief: { value: utf8('2'), expiresAtMs: 5_000 }, a: { value: utf8('1') } });
   const { machine, restore } = target(5_000);
-  assert.deepEqual(await restore.run(read(bytes), false), { restored: 1, expired: 1, skipped: 0, evicted: 0 });
+  assert.deepEqual(await restore.run(read(bytes), false), {
+    restored: 1,
+    expired: 1,
+    skipped: 0,
+    evicted: 0,
+    dropped: 0,
+  });
   assert.equal(machine.read(utf8('brief')), undefined);
 });
 
@@ -110,7 +117,13 @@ test('a key above the limit, which version 0.2.0 could write, is reported and le
   const reader = SnapshotFileReader.forStore(mebibyte, (message) => warnings.push(message));
   for (const chunk of writeSnapshotFile(store.snapshot().chunks())) reader.write(chunk);
   const { machine, restore } = target(0);
-  assert.deepEqual(await restore.run(reader.finish(), false), { restored: 1, expired: 0, skipped: 1, evicted: 0 });
+  assert.deepEqual(await restore.run(reader.finish(), false), {
+    restored: 1,
+    expired: 0,
+    skipped: 1,
+    evicted: 0,
+    dropped: 1,
+  });
   assert.deepEqual(machine.read(utf8('a'))?.value, utf8('1'));
   assert.match(warnings.join('\n'), /^the snapshot is damaged: .* exceeds the limit/);
 });
@@ -147,6 +160,7 @@ test('batches respect their size limit, and after a lost response nothing is app
     expired: 0,
     skipped: 0,
     evicted: 0,
+    dropped: 0,
   });
   assert.equal(machine.store.stats().entries, 3_000);
   assert.equal(sent.filter((command) => command.type === CommandType.clear).length, 1);
@@ -182,7 +196,7 @@ test('a restore into a smaller cluster returns the number of remaining entries, 
   const result = await restore.run(read(file(entries)), false);
   const held = machine.store.stats().entries;
   assert.ok(held > 0 && held < 100);
-  assert.deepEqual(result, { restored: held, expired: 0, skipped: 0, evicted: 100 - held });
+  assert.deepEqual(result, { restored: held, expired: 0, skipped: 0, evicted: 100 - held, dropped: 0 });
 });
 
 test('an evicted value of the maximum size counts as evicted, also if its content type is stored before it', async () => {
@@ -190,7 +204,7 @@ test('an evicted value of the maximum size counts as evicted, also if its conten
   const { machine, restore } = target(2_000, undefined, 2.5 * mebibyte);
   const result = await restore.run(read(file({ a: typed, b: typed, c: typed })), false);
   assert.equal(machine.store.stats().entries, 2);
-  assert.deepEqual(result, { restored: 2, expired: 0, skipped: 0, evicted: 1 });
+  assert.deepEqual(result, { restored: 2, expired: 0, skipped: 0, evicted: 1, dropped: 0 });
 });
 
 test('collections of any size are restored whole, with their time to live, if their keys are missing', async () => {
@@ -216,7 +230,13 @@ test('collections of any size are restored whole, with their time to live, if th
     }),
   });
   const bytes = Buffer.concat([...writeSnapshotFile(saved.snapshot().chunks())]);
-  assert.deepEqual(await restore.run(read(bytes), false), { restored: 3, expired: 0, skipped: 1, evicted: 0 });
+  assert.deepEqual(await restore.run(read(bytes), false), {
+    restored: 3,
+    expired: 0,
+    skipped: 1,
+    evicted: 0,
+    dropped: 0,
+  });
   for (const key of ['small', 'large', 'queue']) {
     const found = machine.read(utf8(key))!;
     const wanted = saved.get(utf8(key))!;

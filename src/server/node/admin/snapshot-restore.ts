@@ -80,6 +80,8 @@ export class SnapshotRestore {
   readonly #target: RestoreTarget;
   #writeSequence: WriteSequence | undefined;
   /** The number of entries that the cluster would never evict, but had no room for. */
+  #rejectedCount = 0;
+  /** The number of entries that were skipped although the cluster does not have their key. */
   #droppedCount = 0;
 
   constructor(target: RestoreTarget) {
@@ -118,13 +120,18 @@ export class SnapshotRestore {
       }
       const { key, expiresAtMs, valueBytes, collection } = entry;
       if (this.#hasExpired(entry)) expired++;
-      else if (!this.#isAccepted(entry)) skipped++;
-      else if (collection) {
+      else if (!this.#isAccepted(entry)) {
+        skipped++;
+        this.#droppedCount++;
+      } else if (collection) {
         // The session ID and the running count make the temporary key's name unique.
         const name = `${session}-${restored + skipped}`;
         const isPinned = eviction === 'volatile' && expiresAtMs === 0;
         if (await this.#restoreCollection({ key, collection, expiresAtMs, name, isPinned })) restored++;
-        else skipped++;
+        else {
+          skipped++;
+          if (!(await waitForStore()).has(key) && !this.#hasExpired(entry)) this.#droppedCount++;
+        }
       } else {
         if (batchBytes + valueBytes > maxBatchBytes && batch.length > 0) await flush();
         batch.push(entry);
@@ -137,15 +144,15 @@ export class SnapshotRestore {
     await this.#sendWithRetries({ type: CommandType.closeSession, id: session }).catch(() => {
       // The session expires by itself.
     });
-    if (this.#droppedCount > 0)
+    if (this.#rejectedCount > 0)
       throw new DcacheError(
         'full',
-        `the restore is incomplete: ${this.#droppedCount} of the snapshot's entries did not fit; stop the clients that ` +
+        `the restore is incomplete: ${this.#rejectedCount} of the snapshot's entries did not fit; stop the clients that ` +
           'write, or raise the limit with CONFIG SET maxmemory, and restore again with --replace',
       );
     // The counter also includes temporary keys and the keys of concurrent clients, so this is an estimate.
     const evicted = Math.min(restored, (await waitForStore()).stats().evictions - evictionsBefore);
-    return { restored: restored - evicted, expired, skipped, evicted };
+    return { restored: restored - evicted, expired, skipped, evicted, dropped: this.#droppedCount };
   }
 
   /** Writes the values whose keys are missing, and returns how many were written. */
@@ -169,12 +176,13 @@ export class SnapshotRestore {
     if (written === values.length) return written;
     // `load` does not say whether a key existed or did not fit.
     const store = await waitForStore();
-    const missing = values.filter(
-      (saved) => isKept(eviction, saved) && !store.has(saved.key) && !this.#hasExpired(saved),
-    );
+    const absent = values.filter((saved) => !store.has(saved.key) && !this.#hasExpired(saved));
+    const missing = absent.filter((saved) => isKept(eviction, saved));
+    // An absent entry may also have been written and then evicted.
+    this.#droppedCount += Math.min(absent.length - missing.length, values.length - written);
     if (missing.length === 0) return written;
     const reply = await this.#writeBeyondLimit({ ...transaction, writes: missing.map(writeIfAbsent) });
-    if (!reply) this.#droppedCount += missing.length;
+    if (!reply) this.#rejectedCount += missing.length;
     return written + (reply ? countWritten(reply) : 0);
   }
 
@@ -197,7 +205,7 @@ export class SnapshotRestore {
       const hasNoRoom = reply.results?.some(({ type }) => type === ReplyType.full || type === ReplyType.tooLarge);
       if (!hasNoRoom || command.type !== CommandType.transaction || !isKept(eviction, source)) return reply;
       const secondReply = await this.#writeBeyondLimit(command);
-      if (!secondReply) this.#droppedCount++;
+      if (!secondReply) this.#rejectedCount++;
       return secondReply ?? reply;
     };
     let evictionsBeforeAttempt = 0;
@@ -227,7 +235,10 @@ export class SnapshotRestore {
     source.delete(librariesKey);
     if (!value) return 0;
     // An oversized entry is not decoded, and counts as one skipped library.
-    if (value.length > this.#target.maxValueBytes) return 1;
+    if (value.length > this.#target.maxValueBytes) {
+      this.#droppedCount++;
+      return 1;
+    }
     const { FunctionLibraries } = await import('#redis');
     const savedLibraries = FunctionLibraries.decode(value);
     const currentLibraries = FunctionLibraries.decode((await this.#target.waitForStore()).get(librariesKey)?.value);

@@ -87,6 +87,7 @@ export class EngineRestore {
       expired: expired + valueResult.expired,
       skipped: skipped + valueResult.skipped,
       evicted: valueResult.evicted,
+      dropped: valueResult.dropped,
       replaced: replace ? replaced : 0,
     };
   }
