@@ -8,7 +8,7 @@ import type { PortStats } from '../observe/port-stats.ts';
 import type { AcceptBursts } from './accept-bursts.ts';
 import { refuseGrpc, refuseHttp, refuseResp, respArray } from './disabled-protocols.ts';
 import { formatErrorResponse } from './http/responses.ts';
-import { isFromThisMachine, refusePlain } from './plain-clients.ts';
+import { isFromThisMachine, plaintextRoutes, refusePlain } from './plain-clients.ts';
 
 /** The connection handler for each protocol. Undefined if the protocol is disabled. */
 export interface ClientProtocols {
@@ -89,10 +89,6 @@ export async function listenOnAll(listener: ClientPort, hosts: readonly string[]
     }
   }
 }
-
-/** The response to a plaintext request on a TLS port. */
-const tlsRequiredResponse = (): string =>
-  formatErrorResponse(400, 'bad-argument', 'this port requires TLS; use https://');
 
 /** The fraction of connections that is reserved for other nodes and for probes, which use the same port. */
 const peerShare = 0.05;
@@ -242,6 +238,7 @@ function refusingRoutes({ grpc, http, resp: redis, logger }: PortOptions, limite
 export function createHostClientRouter(protocols: ClientProtocols, maxKeyBytes: number): (socket: Socket) => void {
   if (protocols.resp && !protocols.http && !protocols.grpc) return protocols.resp;
   const routes = clientRoutes(protocols, (accept) => accept);
+  if (!protocols.http) routes.unshift({ name: 'no-http', matcher: http1, accept: refuseHttp });
   const mux = new Mux({ routes, allowsSilence: true, maxSniffBytes: sniffBytesOf(maxKeyBytes) });
   return (socket) => mux.route(socket, routes);
 }
@@ -285,10 +282,7 @@ export function makePort(options: PortOptions): Mux {
     (error) => logger.debug({ err: error }, 'a TLS handshake failed'),
   );
   mux = new Mux({
-    routes: [
-      { name: 'tls', matcher: tls, accept: tlsServer.accept, isProvisional: true },
-      { name: 'plaintext', matcher: http1, accept: (socket) => refuse(socket, tlsRequiredResponse()) },
-    ],
+    routes: [{ name: 'tls', matcher: tls, accept: tlsServer.accept, isProvisional: true }, ...plaintextRoutes(logger)],
     ...muxOptions,
   });
   return mux;

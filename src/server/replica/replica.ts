@@ -21,6 +21,7 @@ import type { AbandonedWrites } from '../serving/abandoned-writes.ts';
 import { trackLeaderLoss } from '../serving/leader-loss.ts';
 import { maxOutageMs, trackOutage } from '../serving/outage.ts';
 import { LeaseTable } from './lease/lease-table.ts';
+import { createClockWatch } from './log/clock-watch.ts';
 import { createEvictionUpgrade } from './log/eviction-upgrade.ts';
 import { startExpiry } from './log/expiry-clock.ts';
 import type { LogTime } from './log/log-time.ts';
@@ -419,6 +420,7 @@ export class Replica {
         append,
       }),
     );
+    this.addPeriodicTask(createClockWatch(this.time, this.#options.clock, this.#options.logger));
   }
 
   /** A single node drops no writes, so it saves the timer that detects pauses. */

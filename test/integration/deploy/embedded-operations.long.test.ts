@@ -62,3 +62,10 @@ test('a browser uses the web UI under a path of the application', { skip }, asyn
     [],
   );
 });
+
+test('without HTTP, the client port tells a browser how to enable the web UI', async () => {
+  await using redis = await embedRedis();
+  const response = await fetch(`http://127.0.0.1:${redis.port}/-/`);
+  assert.equal(response.status, 501);
+  assert.match(await response.text(), /does not serve HTTP; start it with .*http/);
+});

@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { eventually, temporaryDirectory } from '#testing';
 import { open, screens, shots, shows, skip } from '../support/browser.ts';
-import { Cluster, type Node } from '../support/harness.ts';
+import { Cluster, clientBin, type Node, run } from '../support/harness.ts';
 
 const options = { skip, timeout: 120_000 };
 
@@ -59,4 +60,14 @@ test('the page names the nodes whose clients are missing, and why the cluster wa
   await shows(page, '#outage', /node1, node2, 2 of its 3 voters.*--lost-majority=wait keeps/);
   assert.ok((await page.evaluate<number>('document.documentElement.scrollWidth')) <= 375);
   if (shots) await page.screenshot({ path: join(shots, 'quorum-wait.png'), fullPage: true });
+});
+
+test('the commands in the banner save the keys of a survivor, and let it continue', options, async (context) => {
+  const { page, survivor } = await loseMajority(context, ['--grpc']);
+  const file = join(temporaryDirectory('dcache-banner-'), 'saved');
+  const [takeover, save] = [...(await page.innerText('#outage')).matchAll(/"(.*?)"/g)].map(([, line]) => line!);
+  const saved = await run('sh', ['-c', save!.replace('dcache-client', `node ${clientBin}`).replace('FILE', file)]);
+  assert.equal(saved.code, 0, saved.stderr);
+  await eventually('the takeover succeeds', async () => (await run('sh', ['-c', takeover!])).stdout === 'OK\n');
+  await eventually('it serves', async () => (await survivor.set('after', 'x')).status === 200);
 });

@@ -250,6 +250,36 @@ test('a console command keeps the open value, and shows its change', options, as
   assert.deepEqual(faults, []);
 });
 
+test('a console command keeps the page of a stream, and its reply leaves the input in view', options, async (t) => {
+  const fill = redis.pipeline();
+  for (let i = 1; i <= 120; i++) fill.xadd('paged', `${i}-0`, 'item', i);
+  await fill.exec();
+  const { page, faults } = await visit(t, undefined, { viewport: { width: 1280, height: 800 } });
+  await enter(page, '#pattern', 'paged');
+  await page.click('#keys li button');
+  await page.click('#keys button[value=Next]');
+  await shows(page, '#keys .value', /Fields\n70-0\t.*page 2/s);
+  await page.click('#sections a[href="#console"]');
+  await run(page, 'XRANGE paged - +', /^ *1\) 1\) 1-0/);
+  await holds(page, `document.querySelector('#command').getBoundingClientRect().bottom <= innerHeight + 1`);
+  await run(page, 'XDEL paged 69-0', /1$/);
+  await shows(page, '#keys .value', /Fields\n70-0\t[^\n]*\n68-0\t.*page 2/s);
+  await run(page, 'XTRIM paged MAXLEN 3', /\d$/);
+  await shows(page, '#keys .value', /Fields\n120-0\t/);
+  assert.deepEqual(faults, []);
+});
+
+test('the list of keys is one tab stop, in which the arrow keys move', options, async (context) => {
+  for (const name of ['a', 'b', 'c']) await redis.hset(`tab:${name}`, 'field', name);
+  const { page } = await visit(context);
+  await enter(page, '#pattern', 'tab:');
+  await shows(page, '#keys [role=status]', /^3 keys$/);
+  for (const key of ['Tab', 'Tab', 'ArrowDown', 'Enter']) await page.keyboard.press(key);
+  await shows(page, '#keys h3', /^tab:b$/);
+  await page.keyboard.press('Tab');
+  await holds(page, `document.activeElement.closest('#keys .value') !== null`);
+});
+
 test('the page is not a busy caller, and a revoked token leaves nothing for the next one', options, async (context) => {
   const file = join(temporaryDirectory('dcache-page-token-'), 'tokens');
   await writeFile(file, 'may-read-and-write-1\nread may-only-read-key-2\n');

@@ -152,7 +152,7 @@ test('the page shows warnings, an outage, and what to do without a leader', { sk
   for (const [status, state, problem] of [
     [{ faultTolerance: { ...none, warnings: ['<b>node2 hangs'] } }, '1 warning', /<b>node2 hangs/],
     [{ faultTolerance: { ...none, outage: 'check their disks' } }, 'Writes unavailable', /check their disks/],
-    [{ leader: undefined }, 'No leader', /lost-quorum/],
+    [{ leader: undefined }, 'No leader', /dcache-client --addr 127\.0\.0\.1:\d+ status/],
   ] as const) {
     changes = status;
     await holds(page, `document.getElementById('state').textContent === '${state}'`);
@@ -426,6 +426,8 @@ test('the page of a node with tokens is locked until a valid token is entered, a
   };
   await state('Locked');
   assert.equal(await page.locator('#login').isVisible(), true);
+  assert.match(await text(page, 'login'), /password/);
+  await holds(page, `document.activeElement.id === 'token'`);
   assert.equal(await page.locator('#main').isVisible(), false, 'nothing is shown without a token');
   if (shots) await page.screenshot({ path: join(shots, 'locked.png') });
   const headers = { authorization: 'Bearer may-only-read-key-2' };
@@ -450,6 +452,7 @@ test('the page of a node with tokens is locked until a valid token is entered, a
   await enter('may-only-read-key-2');
   await state('Healthy');
   assert.equal(await page.locator('#login').isVisible(), false);
+  await holds(page, `document.activeElement.matches('#sections a')`);
   assert.equal(await page.locator('#main').isVisible(), true);
   assert.equal(await page.inputValue('#token'), '', 'the token does not stay in the field');
   await page.reload();
@@ -485,15 +488,32 @@ test('the page shows the age of the backup, and why it fails', { skip, timeout: 
   await eventually('it is ready', async () => (await node.status()).isReady);
   const { page, faults } = await open(context, screens[0]![1]);
   await page.goto(`http://127.0.0.1:${node.rpcPort}/-/`);
-  await eventually(
-    'the backup is complete',
-    async () => (await text(page, 'backup-age')) === 'all writes are backed up',
-  );
+  await shows(page, '#backup-age', /^all writes are backed up · last backup .*\d:\d\d:\d\d/);
+  assert.equal(await text(page, 'entries'), '0', 'the stored settings are not a key');
   s3.fault = () => 403;
   await node.set('k', 'v');
   await eventually('the age shows', async () => /^missing the last/.test(await text(page, 'backup-age')));
   await eventually('the cause shows', async () => /returned 403/.test(await text(page, 'backup-error')));
   assert.equal(await text(page, 'state'), 'Backup failing');
   if (shots) await page.screenshot({ path: `${shots}/backup.png`, fullPage: true });
+  // A task other than the upload can fail while no write is waiting.
+  await page.route('**/-/overview', async (route) => {
+    const overview = (await (await route.fetch()).json()) as { backup: object };
+    await route.fulfill({ json: { ...overview, backup: { ...overview.backup, ageMs: 0 } } });
+  });
+  await shows(page, '#backup-age', /^the backup is failing · last backup/);
   assert.deepEqual(faults, []);
+});
+
+test('the header says that a full cache rejects writes', { skip, timeout: 120_000 }, async (context) => {
+  const node = (await Node.create('full')).start('--standalone', '--max-bytes', '1mb', '--eviction', 'none');
+  context.after(() => node.kill());
+  await eventually('it is ready', async () => (await node.status()).isReady);
+  const { page } = await open(context, screens[0]![1]);
+  await page.goto(`http://127.0.0.1:${node.rpcPort}/-/`);
+  let count = 0;
+  await eventually('the header reports it', async () => {
+    await node.set(`key${count++}`, 'x'.repeat(50_000));
+    return (await text(page, 'state')) === 'Memory is full';
+  });
 });

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
+import { connect as connectHttp2 } from 'node:http2';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { connect as connectTls } from 'node:tls';
@@ -8,6 +9,7 @@ import { fileURLToPath } from 'node:url';
 import { parse } from 'yaml';
 import { eventually, freePort, TestCa, temporaryDirectory } from '#testing';
 import { Cluster, clientBin, dcacheBin, http, Node, run } from '../support/harness.ts';
+import { RespWire } from '../support/resp-wire.ts';
 
 const isMissing = spawnSync('openssl', ['version']).error !== undefined;
 if (isMissing && process.env['DCACHE_CI'])
@@ -77,6 +79,16 @@ test('the TLS port refuses plaintext with an explanation', { skip }, async () =>
   const answer = await http(cluster.nodes[0]!.rpcPort, 'GET', '/k');
   assert.equal(answer.status, 400);
   assert.equal(answer.text, 'this port requires TLS; use https://\n');
+  const node = cluster.nodes[0]!;
+  for (let left = 3; left > 0; left--) {
+    const wire = new RespWire(node.rpcPort);
+    assert.equal(await wire.send('AUTH', full), '-ERR this port requires TLS; use rediss://\r\n');
+    wire.close();
+  }
+  connectHttp2(`http://127.0.0.1:${node.rpcPort}`).on('error', () => {});
+  await eventually('the node logs the gRPC client', () => node.output.includes('rejected a plaintext gRPC client'));
+  assert.equal(node.output.match(/"from":"127\.0\.0\.1".*rejected a plaintext Redis client/g)?.length, 1);
+  assert.ok(!node.output.includes(full));
 });
 
 test('ALPN offers HTTP/2 and HTTP/1.1', { skip }, async () => {

@@ -41,6 +41,8 @@ export class KeySearch {
       begin();
     });
     this.#more.addEventListener('click', () => void this.#loadMore());
+    this.#list.addEventListener('keydown', (event) => this.#moveFocus(event));
+    this.#list.addEventListener('focusin', ({ target }) => this.#setTabStop(target));
     if (!source.onChange) return;
     source.onChange(begin);
     onVisible(section, (isVisible) => isVisible && !this.#search && begin());
@@ -88,6 +90,7 @@ export class KeySearch {
       if (search !== this.#search) return;
       for (const { key } of described) seen.add(key);
       this.#list.append(...described.map((item) => this.#item(item)));
+      this.#setTabStop(this.#list.querySelector('[aria-current]') ?? this.#list.querySelector('button'));
       this.#more.hidden = patterns.length === 0;
       showAge(this.#section);
       this.#status.textContent =
@@ -96,6 +99,20 @@ export class KeySearch {
       if (search === this.#search) this.#status.textContent = error.message;
     }
     this.#results.hidden = this.#search.seen.size === 0;
+  }
+
+  /** The list is one tab stop, so that Tab leads from a key to its value. */
+  #setTabStop(current) {
+    for (const name of this.#list.querySelectorAll('button')) name.tabIndex = name === current ? 0 : -1;
+  }
+
+  #moveFocus(event) {
+    const names = [...this.#list.querySelectorAll('button')];
+    const at = names.indexOf(event.target);
+    const next = names[{ ArrowUp: at - 1, ArrowDown: at + 1, Home: 0, End: names.length - 1 }[event.key]];
+    if (!next) return;
+    event.preventDefault();
+    next.focus();
   }
 
   #item(keyInfo) {

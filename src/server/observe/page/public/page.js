@@ -53,7 +53,7 @@ async function addSample({ status, totals, monotonicMs }) {
 }
 
 function render(overview, atMs) {
-  const { status, store } = overview;
+  const { status } = overview;
   document.title = `${status.id} · dcache`;
   setText('node', status.id);
   setText('cluster', status.cluster ? `cluster ${status.cluster.slice(0, 8)}` : '');
@@ -67,13 +67,15 @@ function render(overview, atMs) {
   showBackup(overview);
   showSlowest(overview);
   showCallers(overview);
+  const hasSignedIn = byId('login').contains(document.activeElement);
   showUser(overview.token);
   showErrors(byId('errors'), overview.errorKinds);
   openTools(overview);
   clients?.setMembers(overview);
-  setText('entries', short(store.entries));
+  setText('entries', short(status.entries));
   byId('main').hidden = false;
   byId('main').classList.remove('stale');
+  if (hasSignedIn) byId('sections').firstElementChild.focus();
 }
 
 function showCharts(atMs) {
@@ -94,6 +96,7 @@ function showState(overview) {
   else if (!status.leader) setStatus('bad', 'No leader');
   else if (outage) setStatus('bad', isOutOfSpace ? 'Out of disk space' : 'Writes unavailable');
   else if (!status.isReady) setStatus('warn', warnings.length > 0 ? 'Not ready' : 'Catching up');
+  else if (warnings.some((text) => text.startsWith('the cache is full'))) setStatus('bad', 'Memory is full');
   else if (full > 0) setStatus('warn', full === 1 ? '1 disk is full' : `${full} disks are full`);
   else if (failed > 0) setStatus('warn', `${failed} of ${members.length} not alive`);
   else if (lost > 0) setStatus('warn', `${counted(lost, 'node')} lost`);
@@ -172,17 +175,19 @@ function showMemoryHint({ store: { evictedMisses }, hits, misses }) {
   );
 }
 
+function describeBackup({ ageMs, savedAtMs, error, isHandedOver }) {
+  if (isHandedOver) return 'another cluster has taken over';
+  if (ageMs === undefined) return "see the leader's web UI for the backup lag";
+  const last = savedAtMs ? ` · last backup ${new Date(savedAtMs).toLocaleString()}` : '';
+  if (ageMs > 0) return `missing the last ${span(Math.ceil(ageMs / 1_000))} of writes${last}`;
+  return `${error ? 'the backup is failing' : 'all writes are backed up'}${last}`;
+}
+
 function showBackup({ backup }) {
   byId('backup').hidden = !backup;
   if (!backup) return;
-  const { ageMs, error, isHandedOver } = backup;
-  if (isHandedOver) setText('backup-age', 'another cluster has taken over');
-  else if (ageMs === undefined) setText('backup-age', "see the leader's web UI for the backup lag");
-  else
-    setText(
-      'backup-age',
-      ageMs === 0 ? 'all writes are backed up' : `missing the last ${span(Math.ceil(ageMs / 1_000))} of writes`,
-    );
+  const { error } = backup;
+  setText('backup-age', describeBackup(backup));
   byId('backup-error').hidden = !error;
   setText('backup-error', error ?? '');
 }
@@ -237,23 +242,27 @@ for (const button of byId('spans').children)
 
 let hasTools = false;
 let clients;
-/** The section that the user has asked for, until they scroll or click elsewhere. */
-let targetSection;
+/** Scrolls to what the user has asked for. Set until they scroll or click elsewhere. */
+let scrollToTarget;
 
 /** The sections above the target load their content when they become visible, which would push it off the screen. */
 function keepSectionInView() {
-  new ResizeObserver(() => targetSection?.scrollIntoView()).observe(byId('main'));
+  new ResizeObserver(() => scrollToTarget?.()).observe(byId('main'));
   for (const type of ['wheel', 'pointerdown', 'keydown'])
     addEventListener(type, () => {
-      targetSection = undefined;
+      scrollToTarget = undefined;
     });
+  // A reply makes the console's log grow above the input.
+  byId('console').addEventListener('submit', ({ target }) => {
+    scrollToTarget = () => target.scrollIntoView({ block: 'nearest' });
+  });
 }
 
 /** The sections are hidden while the page loads, so the browser cannot scroll to the URL fragment by itself. */
 function goTo(fragment) {
   const section = /^#(prefixes|keys|clients|console)$/.test(fragment) ? byId(fragment.slice(1)) : undefined;
-  targetSection = section;
-  section?.scrollIntoView();
+  scrollToTarget = () => section?.scrollIntoView();
+  scrollToTarget();
   section?.querySelector('input')?.focus({ preventScroll: true });
 }
 

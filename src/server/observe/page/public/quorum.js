@@ -2,7 +2,6 @@
 import { byId, element, setText, update } from './dom.js';
 import { counted, span } from './format.js';
 
-const runbook = 'docs/runbooks/lost-quorum.md';
 /** How long the page warns after writes may have been lost. */
 const recentLossMs = 3_600_000;
 
@@ -25,16 +24,18 @@ const pastEffects = {
 };
 
 /** Returns a summary, followed by the operator's choices. */
-function describeNoLeader({ members, recovery }) {
+function describeNoLeader({ status, members, recovery }) {
+  const client = `dcache-client --addr ${status.rpcAddr}`;
+  const [, host, port] = /^\[?(.*?)\]?:(\d+)$/.exec(status.rpcAddr) ?? [];
   const voters = members.filter(isVoter);
   const running = voters.filter(({ gossip }) => gossip === 'alive').length;
   if (voters.length === 0) return ['This node has not joined a cluster, so its requests fail. Its log explains why.'];
   if (2 * running > voters.length && !recovery?.fault)
     return [
-      `The cluster has no leader, so requests wait or fail. If this lasts, check that a majority of the voters can reach each other and have their data (${runbook}).`,
+      `The cluster has no leader, so requests wait or fail. If this lasts, check that a majority of the voters can reach each other and have their data: ${client} status`,
     ];
   const loss = `The quorum is lost: this node sees only ${running} of ${voters.length} voters running with their data. Writes and consistent reads fail.`;
-  const takeover = `If they are gone for good, you can keep this node's keys with a takeover or a snapshot, before you start any node (${runbook}). The last changes can be missing.`;
+  const takeover = `Only if they are stopped and gone for good, keep this node's keys before you start any node. The last changes can be missing. Either continue without them with "redis-cli -h ${host} -p ${port} CLUSTER FAILOVER TAKEOVER", which needs --resp, or save the keys with "${client} snapshot-save --consistency local FILE". Add your token and TLS options.`;
   if (recovery?.fault) return [loss, `This node's log says: ${recovery.fault}.`, takeover];
   const summary = `${loss} Do not stop this node, which may hold the only copy of the data.`;
   const comeback =

@@ -91,11 +91,17 @@ function groupsTable(groups) {
   return table(columns, rows);
 }
 
-/** A table with buttons for the previous and the next page. `read` takes the position of a page, or undefined for the first. */
-async function pagedTable(columns, read) {
+/**
+ * A table with buttons for the previous and the next page. `read` takes the position of a page, or undefined for the first.
+ * `place.positions` keeps the positions up to the current page, so that a refresh shows the same page.
+ */
+async function pagedTable(columns, read, place) {
   const frame = element('div');
   const show = async (positions) => {
     const { rows, next } = await read(positions.at(-1));
+    // The items of this page may have been deleted.
+    if (rows.length === 0 && next === undefined && positions.length > 0) return show(positions.slice(0, -1));
+    place.positions = positions;
     const pageButton = (text, to) => {
       const fail = (error) => frame.replaceChildren(element('p', 'quiet', error.message));
       const refocus = () => frame.querySelector(`[value=${text}]`).focus();
@@ -108,7 +114,7 @@ async function pagedTable(columns, read) {
     frame.replaceChildren(table(columns, rows));
     if (!previous.disabled || !following.disabled) frame.append(element('div', 'pages', number, previous, following));
   };
-  await show([]);
+  await show(place.positions);
   return frame;
 }
 
@@ -156,7 +162,8 @@ export class RedisKeys {
     return described.filter(({ type }) => type !== 'none');
   }
 
-  async view({ key }) {
+  async view(keyInfo) {
+    const { key } = keyInfo;
     const run = (...words) => this.#redis.run(...words);
     const type = await run('TYPE', key);
     if (type === 'string')
@@ -166,6 +173,7 @@ export class RedisKeys {
     if (!Object.hasOwn(types, type))
       throw new Error(type === 'none' ? 'This key no longer exists.' : `The web UI cannot show the type ${type}.`);
     const { length, names, columns, page } = types[type];
+    if (keyInfo.place?.type !== type) keyInfo.place = { type, positions: [] };
     const groups = type === 'stream' ? await run('XINFO', 'GROUPS', key) : undefined;
     const summary = [
       type,
@@ -175,7 +183,7 @@ export class RedisKeys {
     return [
       element('p', 'quiet', summary.join(' · ')),
       ...(groups?.length > 0 ? [groupsTable(groups)] : []),
-      await pagedTable(columns, (position) => page(run, key, position)),
+      await pagedTable(columns, (position) => page(run, key, position), keyInfo.place),
     ];
   }
 }

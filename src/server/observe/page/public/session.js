@@ -46,6 +46,7 @@ export function askForToken(reason) {
   sessionStorage.removeItem(storageKey);
   byId('login').hidden = false;
   byId('user').hidden = true;
+  byId('token').focus();
 }
 
 export function showUser({ name, role }) {
@@ -64,7 +65,7 @@ export function onToken(listener) {
     const isValid = tokenPattern.test(token);
     setText(
       'login-error',
-      isValid ? '' : 'A token has only visible ASCII characters. Paste it without quotes or spaces.',
+      isValid ? '' : 'A password or token has only visible ASCII characters. Paste it without quotes or spaces.',
     );
     if (!isValid) return;
     sessionStorage.setItem(storageKey, token);
