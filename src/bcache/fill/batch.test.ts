@@ -107,3 +107,11 @@ test('the filler of a batch is aborted when no caller waits for any of its keys'
   await assert.rejects(one, /went away too/);
   assert.equal(signal.aborted, true);
 });
+
+test('a Map by numeric id is rejected, unless it also has each such row under its string', async () => {
+  const { cache } = await local<string>();
+  const fill = (...ids: unknown[]) => cache.getOrSetMany(['1'], () => new Map(ids.map((id) => [id as string, 'Ada'])));
+  for (const id of [1, 1n]) await assert.rejects(fill(id), /must return its keys as strings.*String\(id\)/);
+  assert.deepEqual([...(await fill(1, '1', null, Object.create(null)))], [['1', 'Ada']]);
+  await cache.close();
+});
