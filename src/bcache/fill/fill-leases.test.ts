@@ -251,6 +251,20 @@ test('a repeated grant does not return a lease that is in use', async () => {
   assert.deepEqual([one.answer, two.answer], ['granted', undefined]);
 });
 
+test("a repeated grant does not end the lease of the node's next request", async () => {
+  const desks = new Coordinators(names);
+  const leases = desks.desks.get(first)!;
+  desks.ask(first);
+  const [question] = desks.wire;
+  desks.deliver();
+  desks.desks.get(owner)!.step(first, decodeLease(question!.bytes!));
+  leases.release('', 'k', LeaseOutcome.passOn);
+  const next = desks.ask(first);
+  desks.deliver();
+  await turn();
+  assert.deepEqual([next.answer, desks.desks.get(owner)!.holderOf('', 'k')], ['granted', first]);
+});
+
 test('a write to the store keeps waiting for a slow holder, unlike a fill', async () => {
   for (const space of ['', tierLeasePrefix]) {
     const desks = new Coordinators(names);

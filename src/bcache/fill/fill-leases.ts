@@ -49,6 +49,8 @@ export class FillLeases {
    * leaves or stops responding, so two fills of one key can have different ones.
    */
   readonly #grantors = new Map<string, readonly string[]>();
+  /** For each key, the latest request that has no reply yet. */
+  readonly #openRequests = new Map<string, { readonly id: number; readonly owner: string }>();
   /** Recently completed requests, by ID. */
   readonly #completedRequests = new QueueMap<number, { readonly space: string; readonly key: string }>();
   #nextId = 1;
@@ -83,6 +85,8 @@ export class FillLeases {
     const id = this.#nextId++;
     const message = { type: LeaseType.ask, id, space, key, leaseMs, wait } as const;
     const silenceMs = maxSilenceMs(leaseMs);
+    const qualifiedKey = fullKey(space, key);
+    this.#openRequests.set(qualifiedKey, { id, owner });
     const response = await this.#requests.request({
       owner,
       id,
@@ -92,8 +96,8 @@ export class FillLeases {
       silenceMs,
       // The grant for a repetition of this request can arrive in the same read as the reply, before `await` resumes.
       onEnd: (reply) => {
+        if (this.#openRequests.get(qualifiedKey)?.id === id) this.#openRequests.delete(qualifiedKey);
         if (reply === 'granted') {
-          const qualifiedKey = fullKey(space, key);
           const grantors = this.#grantors.get(qualifiedKey) ?? [];
           if (!grantors.includes(owner)) this.#grantors.set(qualifiedKey, [...grantors, owner]);
         }
@@ -113,7 +117,10 @@ export class FillLeases {
     const request = this.#completedRequests.get(id);
     if (request === undefined) return;
     const { space, key } = request;
-    if (this.#grantors.get(fullKey(space, key))?.includes(grantor) !== true)
+    const qualifiedKey = fullKey(space, key);
+    // A release has no ID, so it would end the lease that a newer request is about to get. That request takes this one over.
+    if (this.#openRequests.get(qualifiedKey)?.owner === grantor) return;
+    if (this.#grantors.get(qualifiedKey)?.includes(grantor) !== true)
       this.#send(grantor, { type: LeaseType.release, space, key, outcome: LeaseOutcome.passOn });
   }
 

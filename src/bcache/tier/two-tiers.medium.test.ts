@@ -112,8 +112,9 @@ test('no count is lost if a counter is evicted many times before the store has i
 });
 
 test('no count is lost while nodes evict counters', async () => {
+  // The clock stands still, because a node that pauses for a second loses its lease on a counter.
   for (const maxKeys of [1, 2, 3, 8]) {
-    const caches = await start({ store: new MapStore(), maxKeys });
+    const caches = await start({ store: new MapStore(), maxKeys, clock: new HandClock() });
     for (let round = 0; round < 3; round++)
       for (let i = 0; i < 5; i++) {
         caches[0]!.increment(`k${i}`);
