@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createCache, MemoryHub } from '#bcache';
-import { hasReleased, releasedBcache } from './released.ts';
+import { hasReleased, oldestBcache } from './released.ts';
 
 const skip = !hasReleased() && 'the released version is not in the history of this clone: run git fetch --unshallow';
 
 test('for a peer of 0.13.0, a new kind of value is a miss that removes the older value', { skip }, async () => {
-  const { createCache: createReleased } = await releasedBcache();
+  const { createCache: createReleased } = await oldestBcache();
   const hub = new MemoryHub();
   const [current, old] = [await createCache({ bus: hub.bus('new') }), await createReleased({ bus: hub.bus('old') })];
   const values = [Temporal.Now.instant(), new Float16Array(1), new AggregateError([])];
@@ -25,7 +25,7 @@ test('for a peer of 0.13.0, a new kind of value is a miss that removes the older
 });
 
 test('updates are not lost, and counters are replaced, next to a peer of 0.13.0', { skip }, async () => {
-  const { createCache: createReleased } = await releasedBcache();
+  const { createCache: createReleased } = await oldestBcache();
   const hub = new MemoryHub();
   type Row = { count: number };
   const current = await createCache<Row>({ bus: hub.bus('new') });

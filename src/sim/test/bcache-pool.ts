@@ -1,9 +1,10 @@
 import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import { SeededRandom } from '#base';
-import type { Cache, createCache, KeyvStore, Namespace, NamespaceOptions } from '#bcache';
+import type { Cache, createCache, Namespace, NamespaceOptions } from '#bcache';
 import { EventTime } from './bcache-event-time.ts';
 import { FaultyHub } from './bcache-faulty-hub.ts';
+import { SharedStore, type StoreKind } from './bcache-store.ts';
 
 /** A process, and the faults of its connection to the store. */
 export class Machine {
@@ -18,6 +19,9 @@ export class Machine {
    * and deletes. If a `shard` is down, half of the keys fail.
    */
   outage: { readonly kind: 'hang' | 'refuse' | 'full' | 'shard'; readonly end: Promise<void> } | undefined;
+  /** The speed of the connection, which carries one request or reply at a time. */
+  bytesPerMs: number = Infinity;
+  busyUntilMs = 0;
 
   constructor(id: string) {
     this.id = id;
@@ -28,12 +32,12 @@ export interface PoolNode {
   readonly machine: Machine;
   readonly cache: Cache<unknown>;
   /** Each value has the version of its database row. */
-  readonly rows: Namespace<{ readonly version: number }>;
+  readonly rows: Namespace<{ readonly version: number; readonly padding?: string }>;
 }
 
 export interface NodeOptions {
   readonly create: typeof createCache;
-  readonly store: 'conditional' | 'plain' | 'none';
+  readonly store: StoreKind | 'none';
   readonly rows: NamespaceOptions;
   /** The error of the wall clock. */
   readonly aheadMs: number;
@@ -50,10 +54,12 @@ const logger = { debug() {}, info() {}, warn() {}, error() {} };
 export class Pool {
   readonly time: EventTime = new EventTime();
   readonly hub: FaultyHub;
+  readonly store: SharedStore = new SharedStore(this.time);
+  /** The bytes of all requests to the store, and of its replies. */
+  storeTrafficBytes = 0;
   /** The longest delay of a message, which is also how far the cluster times of two nodes can differ. */
   readonly busDelayMs: number;
   readonly #random: SeededRandom;
-  readonly #stored = new Map<string, { readonly text: string; readonly untilMs: number }>();
   #startCount = 0;
 
   constructor(seed: number) {
@@ -72,13 +78,17 @@ export class Pool {
 
   async start({ create, store, rows, aheadMs, isAlone = false }: NodeOptions): Promise<PoolNode> {
     const machine = new Machine(`n${this.#startCount++}`);
+    const connection = {
+      call: <T>(key: string, bytes: number, apply: () => T) => this.#call(machine, key, bytes, apply),
+      isFull: () => machine.outage?.kind === 'full',
+    };
     const options = {
       clock: this.time.clock(aheadMs, () => !machine.isKilled),
       random: new SeededRandom(this.below(2 ** 31)),
       maxKeys: rootMaxKeys,
       logger,
       ...(!isAlone && { bus: this.hub.bus(machine.id) }),
-      ...(store !== 'none' && { store: this.#connect(machine, store === 'conditional') }),
+      ...(store !== 'none' && { store: this.store.connect(store, connection) }),
     };
     const cache = await this.#withSeededCrypto(() => create(options));
     const node = { machine, cache, rows: cache.namespace<{ version: number }>('rows', rows) };
@@ -101,36 +111,21 @@ export class Pool {
     }
   }
 
-  #connect(machine: Machine, isConditional: boolean): KeyvStore {
-    const read = (key: string): string | undefined => {
-      const entry = this.#stored.get(key);
-      return entry !== undefined && entry.untilMs > this.time.nowMs ? entry.text : undefined;
-    };
-    const write = (key: string, text: string, ttl = Infinity): true => {
-      if (machine.outage?.kind === 'full') throw new Error('OOM the store is full');
-      this.#stored.set(key, { text, untilMs: this.time.nowMs + ttl });
-      return true;
-    };
-    const swap = (key: string, expected: string | undefined, text: string, ttl?: number) =>
-      this.#call(machine, key, () => (read(key) === expected ? write(key, text, ttl) : read(key)));
-    return {
-      get: (key) => this.#call(machine, key, () => read(key)),
-      set: (key, text, ttl) => this.#call(machine, key, () => write(key, text, ttl)),
-      delete: (key) => this.#call(machine, key, () => this.#stored.delete(key)),
-      ...(isConditional && { swap }),
-    };
-  }
-
-  async #call<T>(machine: Machine, key: string, apply: () => T): Promise<T> {
+  async #call<T>(machine: Machine, key: string, requestBytes: number, apply: () => T): Promise<T> {
     if (machine.isKilled) return never;
-    const travel = (): Promise<void> => this.time.sleep(this.below(this.below(10) === 0 ? machine.worstDelayMs : 3));
+    const travel = (bytes: number): Promise<void> => {
+      const { nowMs } = this.time;
+      this.storeTrafficBytes += bytes;
+      machine.busyUntilMs = Math.max(machine.busyUntilMs, nowMs) + Math.floor(bytes / machine.bytesPerMs);
+      return this.time.sleep(machine.busyUntilMs - nowMs + this.below(this.below(10) === 0 ? machine.worstDelayMs : 3));
+    };
     const loss = machine.hasErrors && this.below(10) === 0 ? this.pick(['request', 'reply']) : undefined;
-    await travel();
+    await travel(requestBytes);
     if (machine.outage?.kind === 'hang') await machine.outage.end;
     const isShardDown = machine.outage?.kind === 'shard' && key.charCodeAt(key.length - 1) % 2 === 0;
     if (machine.outage?.kind === 'refuse' || isShardDown || loss === 'request') throw new Error('the store has failed');
     const result = apply();
-    await travel();
+    await travel(String(result).length);
     if (loss === 'reply') throw new Error('the reply was lost');
     return machine.isKilled ? never : result;
   }

@@ -1,5 +1,6 @@
 import type { createCache, NamespaceOptions } from '#bcache';
 import { type NodeOptions, Pool, type PoolNode, rootMaxKeys } from './bcache-pool.ts';
+import type { StoreKind } from './bcache-store.ts';
 
 /** Each seed has one of these faults. `mixed` combines four, and `upgrade` is a rolling deployment from a release. */
 const faultNames = [
@@ -13,8 +14,16 @@ const faultNames = [
   'clocks',
   'mixed',
   'no-store',
+  // Large values with a short TTL pass through a store that has room for little more than the live ones.
+  'pages',
+  // Another program makes the store evict keys.
+  'eviction',
+  // One write takes longer than the store's timeout.
+  'narrow-link',
+  // Every other node writes without a condition.
+  'plain-peers',
 ] as const;
-type Fault = (typeof faultNames)[number] | 'upgrade';
+type Fault = (typeof faultNames)[number] | 'upgrade' | 'burst';
 type Method = 'set' | 'short set' | 'delete' | 'refresh' | 'update' | 'tag' | 'prefix';
 
 export interface Finding {
@@ -30,8 +39,10 @@ export interface RowsOptions {
   readonly create: typeof createCache;
   /** If given, the pool starts with this release, and upgrades to `create` node by node. */
   readonly released?: typeof createCache;
-  /** Default `conditional`. */
-  readonly store?: 'conditional' | 'plain';
+  /** By default, the seed chooses one of the conditional stores. */
+  readonly store?: StoreKind;
+  /** If given, the only fault is that a node deletes this many other keys in one call. */
+  readonly burstSize?: number;
 }
 
 interface Row {
@@ -58,6 +69,10 @@ const maxFlushMs = 10_000;
 const maxFillMs = 35_000;
 /** A fill is withdrawn if it began up to 500 ms after a deletion that it did not know of. Its query reads a little later. */
 const withdrawalWindowMs = 550;
+const page = 'x'.repeat(10_000);
+const pageCount = 60;
+/** Base64 adds a third to a value. */
+const storedPageBytes = (page.length * 4) / 3;
 /** 0.13.0 keeps its promises only for the calls on a key that are this far apart. */
 const releasedGapMs = 150;
 
@@ -74,6 +89,8 @@ export class Rows {
   /** Writes that are closer together than the nodes' cluster times are concurrent, so either could win. */
   readonly #timeErrorMs: number;
   readonly #activeMs: number;
+  /** Makes the rows larger than the records that stay in the store after their TTL. */
+  readonly #padding: string;
   readonly #rows = new Map<string, Row>(keys.map((key) => [key, { version: 0, fillers: new Set() }]));
   /** When the rows with a tag may change again. */
   readonly #busyUntilMs = new Map<string, number>();
@@ -86,16 +103,18 @@ export class Rows {
     const pool = new Pool(seed);
     this.#pool = pool;
     this.#options = options;
-    const fault = options.released === undefined ? faultNames[seed % faultNames.length]! : 'upgrade';
+    let fault: Fault = options.released === undefined ? faultNames[seed % faultNames.length]! : 'upgrade';
+    if (options.burstSize !== undefined) fault = 'burst';
     this.#faults =
       fault === 'mixed'
         ? ['slow', 'clocks', pool.pick(['restarts', 'kills']), pool.pick(['errors', 'outage', 'partition'])]
         : [fault];
-    this.#store = fault === 'no-store' ? 'none' : (options.store ?? 'conditional');
-    this.#isCountExact = this.#store !== 'none';
+    this.#store = fault === 'no-store' ? 'none' : (options.store ?? pool.pick(['conditional', 'redis']));
+    this.#isCountExact = !this.#has('no-store', 'eviction', 'plain-peers');
     const limits = pool.pick([{ maxKeys: 6 }, { maxBytes: 800 }, { maxKeys: 1_000 }, { maxKeys: 1_000 }]);
     const mode = pool.pick(['replicate', 'replicate', 'invalidate']);
-    this.#namespace = { mode, ...(this.#store === 'none' ? { maxKeys: 1_000 } : limits) };
+    this.#namespace = { mode, ...(this.#has('no-store', 'burst') ? { maxKeys: 1_000 } : limits) };
+    this.#padding = 'maxBytes' in limits || this.#has('pages') ? '' : pool.pick(['', 'x'.repeat(400)]);
     this.#timeErrorMs = 3 + (this.#has('clocks') ? pool.busDelayMs : 0);
     this.#activeMs = fault === 'upgrade' ? 4_000 : pool.pick([1_500, 4_000]);
   }
@@ -108,14 +127,20 @@ export class Rows {
     const pool = this.#pool;
     const { time } = pool;
     for (let count = 2 + pool.below(3); count > 0; count--) await this.#join(this.#options.released);
-    await time.sleep(100);
+    // A new node keeps all tombstones anyway.
+    await time.sleep(this.#has('burst') ? 120_000 : 100);
+    if (this.#has('pages')) pool.store.maxBytes = 30 * storedPageBytes;
     const calls: Promise<unknown>[] = [this.#disturb(), this.#deploy()];
     const gapMs = pool.pick([6, 15, 40]);
     for (const startMs = time.nowMs; time.nowMs < startMs + this.#activeMs; await time.sleep(pool.below(gapMs)))
       calls.push(this.#act(pool.pick(this.#nodes), (time.nowMs - startMs) / this.#activeMs));
     await Promise.all(calls);
     for (const { machine } of this.#nodes) Object.assign(machine, { worstDelayMs: 3, hasErrors: false });
-    await time.sleep(this.#has('kills', 'outage') ? 35_000 : 12_000);
+    if (this.#has('pages')) await this.#writePages();
+    if (this.#has('eviction')) await this.#evict();
+    await time.sleep(this.#has('kills', 'outage', 'narrow-link') ? 35_000 : 12_000);
+    if (this.#has('narrow-link') && pool.storeTrafficBytes > 12 * pageCount * storedPageBytes)
+      this.#report('other', `two slow writes have moved ${pool.storeTrafficBytes} bytes`);
     for (const node of this.#nodes)
       if (!(await this.#within(maxFlushMs, node, node.cache.flush())) || node.cache.stats().storePending > 0)
         this.#report('other', `${node.machine.id} has not finished its writes`);
@@ -130,14 +155,15 @@ export class Rows {
 
   #start(create: typeof createCache, isAlone: boolean): Promise<PoolNode> {
     const aheadMs = this.#has('clocks') ? this.#pool.pick([0, 7, 150, 3_600_000, -3_600_000]) : 0;
-    return this.#pool.start({ create, store: this.#store, rows: this.#namespace, aheadMs, isAlone });
+    const store = this.#has('plain-peers') && this.#nodes.length % 2 === 1 ? 'plain' : this.#store;
+    return this.#pool.start({ create, store, rows: this.#namespace, aheadMs, isAlone });
   }
 
   async #join(create = this.#options.create): Promise<void> {
     const node = await this.#start(create, /* isAlone */ false);
     // The peers adopt a clock that is slightly ahead only with the next exchange of positions.
     if (this.#has('clocks')) await node.cache.flush({ peers: true }).then(() => this.#pool.time.sleep(1_500));
-    if (!this.#has('none', 'upgrade'))
+    if (!this.#has('none', 'upgrade', 'burst'))
       node.machine.worstDelayMs = this.#has('slow') ? this.#pool.pick([20, 300, 1_500]) : 40;
     node.machine.hasErrors = this.#has('errors');
     this.#nodes.push(node);
@@ -186,13 +212,14 @@ export class Rows {
           fillers: new Set(),
         });
     const { version } = this.#rows.get(key)!;
-    if (method === 'set') rows.set(key, { version }, { tags });
-    else if (method === 'short set') rows.set(key, { version }, { tags, ttl: '200ms' });
+    const value = { version, padding: this.#padding };
+    if (method === 'set') rows.set(key, value, { tags });
+    else if (method === 'short set') rows.set(key, value, { tags, ttl: '200ms' });
     else if (method === 'delete') rows.delete(key);
     else if (method === 'tag') rows.invalidateTags(tags);
     else if (method === 'prefix') rows.deletePrefix(`${tags[0]}:`);
     else {
-      const update = (): Promise<unknown> => rows.update(key, () => ({ version }), { tags, ttl: '1d' });
+      const update = (): Promise<unknown> => rows.update(key, () => value, { tags, ttl: '1d' });
       const call = method === 'update' ? this.#within(maxFillMs, node, update()) : this.#fill(node, key, true);
       if ((await call) && this.#nodes.includes(node)) return;
       // The application deletes a row that it could not refresh.
@@ -245,6 +272,43 @@ export class Rows {
       for (const { machine } of victims) machine.outage = outage;
       await outage.end;
       for (const { machine } of victims) machine.outage = undefined;
+    } else if (this.#has('burst')) {
+      const others = Array.from({ length: this.#options.burstSize! }, (_, i) => `other:${i}`);
+      pool.pick(this.#nodes).cache.deleteMany(others);
+    } else if (this.#has('narrow-link')) {
+      const { machine, cache } = pool.pick(this.#nodes);
+      machine.bytesPerMs = (pageCount * storedPageBytes) / pool.pick([1_200, 2_500]);
+      for (const text of ['first', 'second']) {
+        cache.set('catalog', text + page.repeat(pageCount));
+        await pool.time.sleep(5_000);
+      }
+    }
+  }
+
+  /** Writes pages that expire soon, overwrites them and deletes them. Redis must receive each value only once. */
+  async #writePages(): Promise<void> {
+    const pool = this.#pool;
+    await pool.time.sleep(2_000);
+    const trafficBefore = pool.storeTrafficBytes;
+    for (let i = 0; i < pageCount; i++) {
+      const { cache } = pool.pick(this.#nodes);
+      for (let round = 0; round < 2; round++) await cache.set(`page:${i}`, page, '200ms').flush();
+      if (i % 2 === 0) cache.delete(`page:${i}`);
+      await pool.time.sleep(20);
+    }
+    const ratio = (pool.storeTrafficBytes - trafficBefore) / (2 * pageCount * storedPageBytes);
+    if (this.#store === 'redis' && ratio > 1.2) this.#report('other', `the pages were sent ${ratio} times`);
+    if (pool.store.evictedKeys.size > 0) this.#report('other', 'expired pages have made the store evict keys');
+  }
+
+  /** Replaces the store's content several times over, except for the keys that the nodes keep reading. */
+  async #evict(): Promise<void> {
+    const pool = this.#pool;
+    pool.store.maxBytes = 20 * page.length;
+    for (let i = 0; i < 60; i++) {
+      pool.store.write(`neighbor:${i}`, page);
+      if (i % 5 === 0) await pool.pick(this.#nodes).rows.async.getMany(keys);
+      await pool.time.sleep(200);
     }
   }
 
@@ -267,9 +331,8 @@ export class Rows {
     } else await this.#within(maxFlushMs, node, node.cache.close());
     if (node.cache.stats().storePending === 0 && !this.#has('partition')) return;
     this.#isCountExact = false;
-    // In `invalidate` mode, the peers do not have the values of this node's fills.
-    if (this.#namespace.mode === 'invalidate')
-      for (const row of this.#rows.values()) row.mayBeMissing ||= row.fillers.has(node);
+    // A fill that the store is missing hides the stored value, on the peers that have evicted it or never held it.
+    for (const row of this.#rows.values()) row.mayBeMissing ||= row.fillers.has(node);
     // Any node may have coordinated an update.
     for (const row of this.#rows.values())
       if (row.writer === node || row.method === 'update')
@@ -278,13 +341,14 @@ export class Rows {
 
   async #check(node: PoolNode): Promise<void> {
     const { machine, cache, rows } = node;
-    const isKept = this.#store !== 'none' || this.#namespace.mode === 'replicate';
+    const isKept = this.#store === 'none' ? this.#namespace.mode === 'replicate' : !this.#has('plain-peers');
     for (const [key, { version, method, writer, exemption, mayBeMissing }] of this.#rows) {
       if (exemption === 'everywhere' || (exemption === 'store' && !this.#nodes.includes(node))) continue;
       const found = (await rows.async.get(key))?.version;
       const text = `${machine.id} has version ${found} of ${key}, not ${version} (${method} on ${writer?.machine.id})`;
       if (found !== undefined && found < version) this.#report('older', text);
-      if (found === undefined && method === 'set' && exemption === undefined && !mayBeMissing && isKept)
+      const isEvicted = this.#pool.store.evictedKeys.has(`bcache:rows:${key}`);
+      if (found === undefined && method === 'set' && exemption === undefined && !mayBeMissing && isKept && !isEvicted)
         this.#report(this.#nodes.includes(node) ? 'missing' : 'lost', text);
     }
     const count = Number((await cache.async.get('count')) ?? 0);
@@ -302,6 +366,6 @@ export class Rows {
   }
 
   #report(kind: Finding['kind'], text: string): void {
-    this.#findings.push({ kind, text: `${text}; ${this.#faults}, ${JSON.stringify(this.#namespace)}` });
+    this.#findings.push({ kind, text: `${text}; ${this.#faults}, ${this.#store}, ${JSON.stringify(this.#namespace)}` });
   }
 }
