@@ -12,6 +12,7 @@ const suites = {
   laptop: 'the tarball with package managers, development tools, Deno, Bun and Windows (needs Linux, wine and wine64)',
   libraries: 'bcache with Drizzle, Prisma, Better Auth, GraphQL Yoga, Hono and Nitro (needs root and postgresql)',
   next: 'bcache through deployments of Next.js',
+  nuxt: 'bcache through a build, a deployment and the development server of Nuxt',
   platform: 'failed requests and delays of an application while a hosting platform deploys it',
   programs: 'Redis programs, such as Bull, on a cluster',
   recipes: 'the recipes of docs/recipes.md',

@@ -32,6 +32,10 @@ test('the examples for libraries serve no old row on three processes', { skip: o
   passes('interop-libraries.mjs'),
 );
 
+test('two builds of Nuxt serve their own pages, and a purge reaches both', { skip: onlyInFullRun }, () =>
+  passes('interop-nuxt.mjs'),
+);
+
 test('the recipes run with the installed package', { skip: onlyInFullRun }, () => passes('interop-recipes.mjs'));
 
 test(

@@ -4,6 +4,9 @@ import { eq } from 'drizzle-orm';
 import { Hono } from 'hono';
 import { cache, db, products } from './drizzle.mjs';
 
+// A page can refer to the scripts of its release, so the next release must not serve it.
+const { RELEASE = '1' } = process.env;
+
 /** Use it only for routes whose response is finite, and depends on nothing but the URL. */
 const cached = (options) => async (c, next) => {
   let hasRun = false;
@@ -13,7 +16,7 @@ const cached = (options) => async (c, next) => {
     if (c.res.status !== 200 || c.res.headers.has('set-cookie')) return skip();
     return { headers: [...c.res.headers], body: await c.res.clone().arrayBuffer() };
   };
-  const page = await cache.getOrSet(`page:${hash('sha256', c.req.url)}`, render, options);
+  const page = await cache.getOrSet(`page:${RELEASE}:${hash('sha256', c.req.url)}`, render, options);
   if (!hasRun) return page === undefined ? next() : new Response(page.body, { headers: page.headers });
 };
 

@@ -5,18 +5,20 @@ import { eq } from 'drizzle-orm';
 import { createSchema, createYoga } from 'graphql-yoga';
 import { cache, db, products, renameProduct } from './drizzle.mjs';
 
+// A response depends on the schema and the resolvers of its release.
+const { RELEASE = '1' } = process.env;
 const responses = cache.namespace('graphql');
 const requestStart = new AsyncLocalStorage();
 
 const responseCache = {
-  get: (key) => JSON.parse(responses.get(key) ?? 'null'),
+  get: (key) => JSON.parse(responses.get(`${RELEASE}:${key}`) ?? 'null'),
   set(key, result, entities, ttlMs) {
     const all = [...entities];
     // A value has at most 1,024 tags, so a large response depends on all entities of its types.
     const tagsOf = ({ typename, id }) => [typename, `${typename}:${all.length > 500 ? '*' : id}`];
     try {
       const tags = [...new Set(all.flatMap(tagsOf))];
-      responses.set(key, JSON.stringify(result), { ttl: ttlMs, tags, since: requestStart.getStore() });
+      responses.set(`${RELEASE}:${key}`, JSON.stringify(result), { ttl: ttlMs, tags, since: requestStart.getStore() });
     } catch (error) {
       console.error('the response was not cached:', error);
     }
