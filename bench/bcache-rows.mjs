@@ -19,7 +19,7 @@ const roundMicros = 30_000;
 /** Each creates a cache for `maxKeys` entries. */
 const libraries = {
   bcache: (maxKeys) => createCache({ maxKeys, ttl }),
-  "bcache, copy: 'share'": (maxKeys) => createCache({ maxKeys, ttl, copy: 'share' }),
+  "bcache, copy: 'freeze'": (maxKeys) => createCache({ maxKeys, ttl, copy: 'freeze' }),
   'lru-cache': (maxKeys) => {
     const cache = new LRUCache({ max: maxKeys, ttl, fetchMethod: (_key, _stale, { context }) => context() });
     return Object.assign(cache, { getOrSet: (key, context) => cache.fetch(key, { context }) });
@@ -36,7 +36,7 @@ const libraries = {
 };
 if (process.argv[2]) {
   const other = await import(pathToFileURL(resolve(process.argv[2], 'lib/bcache.js')).href);
-  libraries['other bcache'] = (maxKeys) => other.createCache({ maxKeys, ttl });
+  libraries["other bcache, copy: 'freeze'"] = (maxKeys) => other.createCache({ maxKeys, ttl, copy: 'freeze' });
 }
 
 /** Parsed, as by a database driver, so that its strings are flat. */
@@ -44,21 +44,19 @@ function row(id, createdAt = new Date(1.7e12 + id)) {
   const fields = { id, email: `user${id}@example.com`, name: `user ${id}`, isActive: true, createdAt: null };
   return Object.assign(JSON.parse(JSON.stringify(fields)), { createdAt });
 }
-const fifty = (page, make) => Array.from({ length: 50 }, (_, i) => make(page * 50 + i));
+const rows = (count, page, make) => Array.from({ length: count }, (_, i) => make(page * count + i));
+const fifty = (page, make) => rows(50, page, make);
 const textRow = (id) => row(id, new Date(1.7e12 + id).toISOString());
 
 /** bentocache stores JSON, which has no maps, sets and buffers. */
 const workloads = [
   { name: 'a short string', count: 20_000, isJson: true, make: (id) => `user ${id}` },
   { name: 'a row with a date', count: 20_000, isJson: true, make: (id) => row(id) },
+  { name: 'a row without a date', count: 20_000, isJson: true, make: textRow },
   { name: '50 rows with dates', count: 1_000, isJson: true, make: (page) => fifty(page, row) },
   { name: '50 rows without dates', count: 1_000, isJson: true, make: (page) => fifty(page, textRow) },
-  {
-    name: '1,000 rows without dates',
-    count: 50,
-    isJson: true,
-    make: (page) => Array.from({ length: 1_000 }, (_, i) => textRow(page * 1_000 + i)),
-  },
+  { name: '1,000 rows with dates', count: 50, isJson: true, make: (page) => rows(1_000, page, row) },
+  { name: '1,000 rows without dates', count: 50, isJson: true, make: (page) => rows(1_000, page, textRow) },
   { name: 'a Map of 50 rows', count: 1_000, make: (page) => new Map(fifty(page, (id) => [id, textRow(id)])) },
   { name: 'a Set of 50 ids', count: 5_000, make: (page) => new Set(fifty(page, Number)) },
   { name: 'a Buffer of 4 KiB', count: 2_000, make: (id) => Buffer.alloc(4096, id) },

@@ -54,8 +54,8 @@ export interface CacheOptions extends NetworkOptions, DefaultOptions {
   /** The eviction policy to use when the cache is full. Default `'lru'`. */
   readonly eviction?: EvictionName | undefined;
   /**
-   * Controls whether readers share an object. With the default, `'freeze'`, they share one frozen copy, except for
-   * dates, maps, sets and binary data.
+   * Controls whether readers share an object. With the default, `'clone'`, each gets its own copy. With `'freeze'`, they
+   * share one frozen copy, which is much faster for large values.
    */
   readonly copy?: CopyMode | undefined;
   /**
@@ -151,7 +151,7 @@ const maxPeerIdLength = 128;
 /** Validates the options and applies defaults. Throws an `ArgumentError` that describes any invalid option. */
 export function resolveOptions(options: CacheOptions = {}): ResolvedOptions {
   checkKnownOptions(options, optionNames, 'createCache');
-  const { codec, bus, maxKeys, maxBytes, eviction = 'lru', copy = 'freeze' } = options;
+  const { codec, bus, maxKeys, maxBytes, eviction = 'lru', copy = 'clone' } = options;
   const { deletionDelay = 100_000, historyBytes = '32mb', maxQueueBytes = '16mb' } = options;
   const { logger = silentLogger, clock = systemClock, random = systemRandom } = options;
   checkMethods('logger', logger, ['debug', 'info', 'warn', 'error']);

@@ -27,14 +27,14 @@ test('a filled value has the type of the cache, or of its filler if the cache ha
   await Promise.all([any.close(), users.close()]);
 });
 
-test('with the type Frozen, a change of a cached value does not compile; without it, old programs do', async () => {
+test("with the type Frozen, a change of a cached value does not compile; by default, it changes only the reader's copy", async () => {
   interface Session {
     views: number;
     tags: string[];
     last?: { at: Date; seen: Set<string> };
   }
   const mine: Session = { views: 1, tags: ['a'], last: { at: new Date(0), seen: new Set() } };
-  const frozen = await createCache<Frozen<Session>>();
+  const frozen = await createCache<Frozen<Session>>({ copy: 'freeze' });
   frozen.set('1', mine);
   const session = frozen.get('1')!;
   // @ts-expect-error A cached object is read-only.
@@ -45,7 +45,7 @@ test('with the type Frozen, a change of a cached value does not compile; without
   session.last?.seen.add('x');
   frozen.set('1', { ...session, views: session.views + 1, tags: [...session.tags, 'b'] });
   assert.deepEqual([frozen.get('1')?.views, frozen.get('1')?.tags], [2, ['a', 'b']]);
-  const old = await createCache<Session>({ copy: 'clone' });
+  const old = await createCache<Session>();
   old.set('1', mine).get('1')?.tags.push('c');
   assert.deepEqual(old.get('1')?.tags, ['a']);
   await Promise.all([frozen.close(), old.close()]);

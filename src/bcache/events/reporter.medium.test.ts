@@ -112,7 +112,7 @@ test('the message for each reason why a peer does not answer says what to do', a
 
 test('if a program stores the frozen object that it has read, a single warning says that changes to it are lost', async (context) => {
   const warnings = warningsOf(context);
-  const cache = await createCache<unknown>();
+  const cache = await createCache<unknown>({ copy: 'freeze' });
   cache
     .set('s', { views: 1 })
     .set('text', 'x')
@@ -126,7 +126,7 @@ test('if a program stores the frozen object that it has read, a single warning s
   assert.equal(warnings.length, 1);
   assert.match(
     warnings.map(({ code, message }) => `${code} ${message}`).join(),
-    /unchanged-value.*set\("s"\).*copy: 'clone'/,
+    /unchanged-value.*set\("s"\).*the copy option/,
   );
   await cache.close();
 });

@@ -17,7 +17,7 @@ const mayWrite = (page: Page | undefined): boolean => {
 };
 
 test('callers before, during and after a fill get the same as with a hit: a frozen value, or their own copy', async () => {
-  for (const copy of ['freeze', 'clone'] as const) {
+  for (const copy of ['freeze', undefined] as const) {
     const [a, b] = await connected<Page>(['a', 'b'], { copy, ttl: '1h' });
     let finish!: () => void;
     const page: Page = { list: [] };
@@ -30,11 +30,11 @@ test('callers before, during and after a fill get the same as with a hit: a froz
     const [own, ...given] = pages;
     assert.deepEqual(
       given.map((one) => mayWrite(one)),
-      given.map(() => copy === 'clone'),
+      given.map(() => copy === undefined),
       copy,
     );
     assert.deepEqual(own, { list: [] });
-    if (copy === 'clone') for (const one of given) assert.deepEqual(one, { list: ['mine'] });
+    if (copy === undefined) for (const one of given) assert.deepEqual(one, { list: ['mine'] });
     await Promise.all([a!.close(), b!.close()]);
   }
 });

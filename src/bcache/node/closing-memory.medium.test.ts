@@ -24,7 +24,8 @@ async function fill(cache: Awaited<ReturnType<typeof createCache>>): Promise<Wea
 }
 
 test('after close, a cache that the program still holds keeps no value and no function', async () => {
-  const cache = await createCache();
+  // A copy for the reader would be freed anyway.
+  const cache = await createCache({ copy: 'freeze' });
   const refs = await fill(cache);
   assert.equal(refs.length, 8);
   await nextTurn();

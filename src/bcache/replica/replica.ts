@@ -4,7 +4,7 @@ import { keyHash } from '../core/deletions/hashed-tombstones.ts';
 import type { Space } from '../core/memory/space.ts';
 import { type Change, ChangeKind, noTags, prefixTag } from '../core/record/change.ts';
 import { isCounter } from '../core/record/counter.ts';
-import { type Stored, sizeOf, UnreadableValue } from '../core/record/entry.ts';
+import { type Measured, type Stored, sizeOf, UnreadableValue } from '../core/record/entry.ts';
 import type { Version } from '../core/record/version.ts';
 import { Replicator } from '../core/replication/replicator.ts';
 import { merge, type Source } from '../core/store/merge.ts';
@@ -145,11 +145,6 @@ export class Replica {
     return this.#onWrite !== undefined || (this.#isShared && space.mode === 'replicate');
   }
 
-  /** Completes a value that already has an encoding. */
-  #withBytes({ value, cloneOnGet }: Stored, bytes: Uint8Array): PreparedValue {
-    return { value, cloneOnGet, bytes, encodedBytes: bytes.length, size: this.copier.measure(bytes) };
-  }
-
   /**
    * Stores and publishes a value. Throws a `CacheError`, and changes nothing, if it cannot be encoded or is too large.
    */
@@ -241,7 +236,14 @@ export class Replica {
     const stored = kind === ChangeKind.set && this.store.fits(key, value.length) ? this.#decode(value) : undefined;
     if (stored !== undefined) {
       const ttlMs = expiresAtMs === 0 ? Infinity : expiresAtMs - this.replicator.nowMs;
-      this.fillHeld(space, key, this.#withBytes(stored, value), { ttlMs, graceMs, tags }, stamp, noFillMs);
+      this.fillHeld(
+        space,
+        key,
+        { ...stored, bytes: value, encodedBytes: value.length },
+        { ttlMs, graceMs, tags },
+        stamp,
+        noFillMs,
+      );
       return;
     }
     // The record is a deletion, or a value that this node cannot hold.
@@ -260,7 +262,7 @@ export class Replica {
   }
 
   /** Decodes a value, or returns undefined if the application's codec cannot. */
-  #decode(value: Uint8Array): Stored | undefined {
+  #decode(value: Uint8Array): Measured | undefined {
     try {
       return this.copier.decode(value);
     } catch (error) {
@@ -347,7 +349,9 @@ export class Replica {
     const slot = entries.find(space, key);
     const { graceMs, tags, fillMs } = entries.extraAt(slot);
     const stored = entries.storedAt(slot);
-    const cacheValue = this.#withBytes(stored, this.copier.encodeStored(stored.value));
+    const bytes = this.copier.encodeStored(stored.value);
+    const size = entries.slots.sizes[slot]! - sizeOf(key, 0, tags);
+    const cacheValue = { value: stored.value, cloneOnGet: stored.cloneOnGet, bytes, encodedBytes: bytes.length, size };
     const version = { stamp: entries.stampAt(slot), origin: entries.originAt(slot), dot: this.replicator.stamp() };
     this.#putAndPublish(space, key, cacheValue, { ttlMs, graceMs, tags }, version, fillMs);
     return true;

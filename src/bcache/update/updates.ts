@@ -155,6 +155,7 @@ export class Updates {
     const { entries } = host.replica.store;
     if (entries.findFresh(space, key) < 0) await loader.recover(space, key);
     const slot = entries.findFresh(space, key);
+    if (slot < 0 && host.replica.store.isUnreadable(space, key, floor)) throw unreadableError(key);
     // A value stamped below the lock's `floor` has been deleted at the coordinator.
     if (slot < 0 || !entries.holdsValue(space, key) || entries.stampAt(slot) < floor)
       return { stamp: 0, value: undefined, deadlineMs: Infinity, graceMs: 0, tags: noTags };
@@ -217,6 +218,13 @@ function deadlockError(key: string): CacheError {
   return new CacheError(
     'recursive-update',
     `deadlock: another updater holds the lock on '${redactKey(key)}' and is waiting for this updater; always update keys in the same order`,
+  );
+}
+
+function unreadableError(key: string): CacheError {
+  return new CacheError(
+    'unreadable',
+    `cannot update '${redactKey(key)}', because this node cannot decode its value; give all nodes the same classes and codec, or replace the value with set or delete`,
   );
 }
 

@@ -13,6 +13,8 @@ export interface Built {
   readonly hasMutable: boolean;
   /** Whether the value contains the same object more than once. */
   readonly hasReferences: boolean;
+  /** The size that counts against `maxBytes`. It is the same whether the value was copied or decoded. */
+  readonly size: number;
 }
 
 /** Freezes the objects of one value while it is built, from the leaves to the root. */

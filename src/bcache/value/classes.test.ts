@@ -36,6 +36,8 @@ class Basket {
 
 class ZonedDate extends Date {}
 
+const silent = { debug() {}, info() {}, warn() {}, error() {} };
+
 const classes = {
   Money: {
     type: Money,
@@ -114,7 +116,11 @@ for (const copy of copyModes)
 test('readers share Temporal values and immutable instances, but nothing of a mutable instance', async () => {
   const { cache } = await local<{ basket?: Basket }>({ classes });
   cache.set('shared', { at: Temporal.Now.instant(), price: new Money(5n) } as object);
-  assert.equal(cache.get('shared'), cache.get('shared'));
+  const [first, second] = [Object.values(cache.get('shared')!), Object.values(cache.get('shared')!)];
+  assert.deepEqual(
+    first.map((instance, i) => instance === second[i]),
+    [true, true],
+  );
   const basket = new Basket([{ count: 1 }]);
   cache.set('own', { basket, items: basket.items } as object);
   basket.add('by the writer');
@@ -137,6 +143,53 @@ test('a node without the class has a miss instead of the older value, and report
   assert.deepEqual([...b.keys()], ['other']);
   assert.match((await reported).message, /does not have "Money"/);
   await closeAll([a, b]);
+});
+
+test('an update fails on a node that cannot decode the value, until the value is gone', async () => {
+  const [hub, store] = [new MemoryHub(), new MapStore()];
+  const a = await createCache<unknown>({ bus: hub.bus('a'), store, classes });
+  const b = await createCache<unknown>({ bus: hub.bus('b'), store, logger: silent });
+  const keys = ['set', 'deleted', 'tagged'];
+  for (const key of keys) a.set(key, new Money(5n), { tags: [key] });
+  await a.flush({ peers: true });
+  const restarted = await createCache<unknown>({ store });
+  for (const cache of [b, restarted])
+    for (const key of keys)
+      await assert.rejects(
+        cache.update(key, () => 'lost'),
+        { code: 'unreadable' },
+      );
+  a.set('set', 1).delete('deleted');
+  a.invalidateTags('tagged');
+  await a.flush({ peers: true });
+  assert.deepEqual(await Promise.all(keys.map((key) => b.update(key, (old) => old ?? 0))), [1, 0, 0]);
+  await closeAll([a, b, restarted]);
+});
+
+test('an instance counts with its own fields or its declared size, but not with what all instances share', async () => {
+  const palette = new Uint8Array(1_000_000);
+  class Image {
+    readonly palette = palette;
+    readonly rows = [new Uint8Array(10_000)];
+    readonly self = this;
+  }
+  const bytesOfTen = async (size?: () => number): Promise<number[]> => {
+    const image = { type: Image, encode: () => 0, decode: () => new Image(), ...(size && { size }) };
+    const caches = await pair<Image>({ classes: { image } });
+    try {
+      for (let i = 0; i < 10; i++) caches[0].set(`k${i}`, new Image());
+      await caches[0].flush({ peers: true });
+      return caches.map((cache) => cache.stats().bytes);
+    } finally {
+      await closeAll(caches);
+    }
+  };
+  for (const bytes of await bytesOfTen()) assert.ok(bytes > 80_000 && bytes < 110_000, `${bytes} bytes`);
+  for (const bytes of await bytesOfTen(() => 50_000)) assert.ok(Math.abs(bytes - 500_000) < 1_000, `${bytes} bytes`);
+  await assert.rejects(
+    bytesOfTen(() => Number.NaN),
+    /the size function of the class .image. has failed/,
+  );
 });
 
 test('a type of a later version is unreadable, and the encoding of the present ones is fixed', () => {

@@ -10,6 +10,8 @@ export interface ValueClass<T extends object = any, Data = any> {
   decode(data: Data): T;
   /** Whether all readers share one frozen instance, which no method may change. By default, each hit builds its own. */
   readonly immutable?: boolean | undefined;
+  /** The bytes of memory that an instance takes. By default, they are estimated from its data and its public fields. */
+  size?(value: T): number;
 }
 
 export interface NamedClass extends ValueClass<object, unknown> {
@@ -24,7 +26,7 @@ export interface Classes {
   readonly hasOwn: boolean;
 }
 
-const classOptionNames: Known<ValueClass> = { type: true, encode: true, decode: true, immutable: true };
+const classOptionNames: Known<ValueClass> = { type: true, encode: true, decode: true, immutable: true, size: true };
 
 /** Validates the `classes` option. Throws an `ArgumentError` that names the invalid class. */
 export function resolveClasses(option: Readonly<Record<string, ValueClass>> = {}): Classes {
@@ -37,11 +39,13 @@ export function resolveClasses(option: Readonly<Record<string, ValueClass>> = {}
   for (const [name, valueClass] of [...temporalClasses(), ...Object.entries(option)]) {
     const subject = `classes[${show(name)}]`;
     checkKnownOptions(valueClass, classOptionNames, subject);
-    const { type, encode, decode, immutable = false } = valueClass;
+    const { type, encode, decode, immutable = false, size } = valueClass;
     if (typeof type !== 'function' || typeof encode !== 'function' || typeof decode !== 'function')
       throw new ArgumentError(`${subject} requires a class as type, and the functions encode and decode`);
     if (typeof immutable !== 'boolean')
       throw new ArgumentError(`${subject}.immutable must be a boolean, got ${show(immutable)}`);
+    if (size !== undefined && typeof size !== 'function')
+      throw new ArgumentError(`${subject}.size must be a function that returns a number of bytes, got ${show(size)}`);
     const { prototype } = valueClass.type;
     if (
       byName.has(name) ||
@@ -50,7 +54,7 @@ export function resolveClasses(option: Readonly<Record<string, ValueClass>> = {}
       prototype === Array.prototype
     )
       throw new ArgumentError(`the cache already supports the name or the type of ${subject}; remove it`);
-    const named = { name, type, encode, decode, immutable };
+    const named = { name, type, encode, decode, immutable, ...(size && { size }) };
     byPrototype.set(prototype, named);
     byName.set(name, named);
   }

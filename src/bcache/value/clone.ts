@@ -43,6 +43,8 @@ class Cloner {
       const valueClass = this.#classes.byPrototype.get(Object.getPrototypeOf(value));
       if (valueClass !== undefined) return valueClass.immutable ? value : this.#cloneInstance(valueClass, value);
     }
+    // Rows are the common case. Nothing in them is frozen unless the copy will be, and no field can hold a function.
+    if (!this.#shouldFreeze && value.constructor === Object) return this.#clonePlainObject(value);
     if (value instanceof Date) return this.#register(value, new Date(value.getTime()));
     if (!Object.isExtensible(value)) return value;
     if (Array.isArray(value)) return this.#cloneArray(value);

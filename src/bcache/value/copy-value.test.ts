@@ -109,8 +109,8 @@ for (const [seed, mode] of (['freeze', 'share', 'clone'] as const).entries())
         assert.deepEqual(peer.encodeStored(received.value), bytes);
         assert.deepEqual(writer.encode(original), bytes);
         // Names count until they have become common, so compare the sizes after that.
-        for (let i = 0; i < 4; i++) peer.measure(writer.prepare(original, true).bytes);
-        assert.equal(writer.prepare(local.value, false).size, peer.measure(bytes));
+        for (let i = 0; i < 4; i++) peer.decode(writer.prepare(original, true).bytes);
+        assert.equal(writer.prepare(local.value, false).size, peer.decode(bytes).size);
       }),
       { seed, numRuns: 150 },
     );
@@ -120,7 +120,7 @@ test('rare property names count towards the size on the writer as on a peer', ()
   const [writer, peer] = [createCopier('freeze'), createCopier('freeze')];
   const sizes = Array.from({ length: 6 }, () => {
     const { bytes, size } = writer.prepare({ 'user-1': 1, 7: 2, 'user-2': 3, 東京都千代田区: 4 }, true);
-    assert.equal(size, peer.measure(bytes));
+    assert.equal(size, peer.decode(bytes).size);
     return size;
   });
   assert.ok(sizes[3]! > sizes[4]! + 300);

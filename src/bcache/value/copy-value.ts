@@ -23,11 +23,11 @@ import {
 } from './class.ts';
 import { buildInstance, type Classes, type NamedClass } from './classes.ts';
 import { describeHiddenData } from './hidden.ts';
+import { instanceBytes } from './instance-size.ts';
 import { detachedAs } from './own-text.ts';
 import { References } from './references.ts';
 import { Rejection } from './rejection.ts';
-import { Shapes } from './shapes.ts';
-import { copyLatin1 } from './short-text.ts';
+import { type Shapes, temporaryShapes } from './shapes.ts';
 import { boxedBytes, hashTableBytes, heap, latin1Bytes, smallIntegerLimit, valueBytes } from './sizes.ts';
 import { maxDepth, viewKinds } from './tag.ts';
 import { isLatin1, isVarint, magnitudeOf, taggedBytes, textBytes, varintBytes, wideTextBytes } from './writer.ts';
@@ -39,15 +39,13 @@ export interface CopyOptions {
   readonly rejectsClasses?: boolean;
   /** Whether the copy may share strings and binary data with the original, because the caller will not keep it. */
   readonly isTemporary?: boolean;
-  /** The property names of the cache that will hold the copy. */
+  /** The property names of the cache that will hold the copy. Without them, the size is incomplete. */
   readonly shapes?: Shapes;
 }
 
 export interface Copy extends Built {
   /** The length that the encoding would have. */
   readonly encodedBytes: number;
-  /** The size that counts against `maxBytes`. */
-  readonly size: number;
   /** Whether the value contains an instance of a registered class. */
   readonly hasInstances: boolean;
 }
@@ -77,8 +75,6 @@ export function copyValue(original: unknown, options: CopyOptions, maxBytes: num
 
 export class TooLarge extends Error {}
 
-/** For copies that no cache holds, whose names must not become common there. */
-const temporaryShapes = new Shapes();
 const floatBytes = 9;
 const { isRawJSON: isRawJson } = JSON as unknown as { isRawJSON(value: unknown): boolean };
 
@@ -140,7 +136,7 @@ class CopyPass {
     if (isNarrow) this.#count(taggedBytes(length), latin1Bytes(length));
     else this.#count(taggedBytes(wideTextBytes(text)), boxedBytes(2 * length));
     if (this.#options.isTemporary) return text;
-    return isNarrow ? copyLatin1(text) : detachedAs(text, 'utf16le');
+    return detachedAs(text, isNarrow ? 'latin1' : 'utf16le');
   }
 
   #copyObject(value: object, depth: number): object {
@@ -293,8 +289,8 @@ class CopyPass {
     const options = this.#options.isTemporary ? { ...this.#options, isTemporary: false } : this.#options;
     const inner = new CopyPass(options, new Freezer(false), this.#maxBytes - this.encodedBytes);
     const instance = this.#register(buildInstance(valueClass, inner.copy(valueClass.encode(value), depth + 1)));
-    // The name is not stored with the instance. Its data is the best available estimate of its fields.
-    this.#count(1 + textBytes(valueClass.name) + inner.encodedBytes, heap.instance + inner.heapBytes);
+    const heapBytes = options.shapes === undefined ? 0 : instanceBytes(valueClass, instance, inner.heapBytes);
+    this.#count(1 + textBytes(valueClass.name) + inner.encodedBytes, heapBytes);
     return valueClass.immutable ? instance : this.#freezer.markMutable(instance);
   }
 

@@ -1,21 +1,21 @@
 import { noBytes } from '../core/record/change.ts';
-import { type Stored, UnreadableValue, type ValueCodec } from '../core/record/entry.ts';
+import { type Measured, type Stored, UnreadableValue, type ValueCodec } from '../core/record/entry.ts';
 import type { Built, Freeze } from './build.ts';
 import { builtInClasses, type Classes } from './classes.ts';
 import { cloneValue } from './clone.ts';
 import { copyValue } from './copy-value.ts';
 import { decodeValue } from './decode.ts';
 import { encodeBuilt, encodeValue } from './encode.ts';
-import { ValueMeter } from './meter.ts';
 import { detachedCopy } from './own-text.ts';
+import { Shapes } from './shapes.ts';
 
 /**
  * Controls whether the readers of a value share the same object.
  *
+ * - `clone`: every `get` returns a new copy. Only strings and `immutable` instances are shared.
  * - `freeze`: the cache stores a frozen copy, which every `get` returns. If part of the value cannot be frozen (a Map,
  *   Set, Date or binary data), each `get` copies that part and the objects that contain it.
  * - `share`: like `freeze`, but readers also share the parts that cannot be frozen. You must not modify them.
- * - `clone`: every `get` returns a new copy.
  * - `none`: every `get` returns the original object. Modifying it changes the cached value on this node only.
  */
 export type CopyMode = 'none' | 'freeze' | 'clone' | 'share';
@@ -31,13 +31,11 @@ export interface Codec {
 }
 
 /** A validated value that is ready to be stored. */
-export interface PreparedValue extends Stored {
+export interface PreparedValue extends Measured {
   /** The encoding. It may be empty if it was not requested. */
   readonly bytes: Uint8Array;
   /** The length of the encoding, even if it was not requested. */
   readonly encodedBytes: number;
-  /** The size that counts against `maxBytes`. */
-  readonly size: number;
 }
 
 export interface Copier extends ValueCodec {
@@ -51,21 +49,24 @@ export interface Copier extends ValueCodec {
 }
 
 export function createCopier(mode: CopyMode, codec?: Codec, classes: Classes = builtInClasses): Copier {
-  const meter = new ValueMeter();
+  const shapes = new Shapes();
   const rejectsClasses = mode !== 'none' || codec !== undefined;
   // In `freeze` mode, objects with mutable parts stay unfrozen, which tells `cloneValue` what it must copy.
   const freeze: Freeze = codec === undefined && (mode === 'freeze' ? 'immutable' : mode === 'share');
   const { toData, toStored, clone, draft } =
     codec === undefined ? plainConversion(mode, classes) : codecConversion(mode, codec, classes);
-  const copyOptions = { freeze, rejectsClasses, classes, shapes: meter.shapes, isTemporary: mode === 'none' };
+  const copyOptions = { freeze, rejectsClasses, classes, shapes, isTemporary: mode === 'none' };
   const encode = (value: unknown): Uint8Array => encodeValue(toData(value), rejectsClasses, classes);
   return {
     clone,
     draft: (value) => (mode === 'none' || !isObject(value) ? value : draft(value)),
     encode,
     encodeStored: mode === 'none' || codec !== undefined ? encode : (value) => encodeBuilt(value, true, classes),
-    decode: (bytes) => toStored(decodeValue(bytes, freeze, classes)),
-    measure: (bytes) => meter.measure(bytes),
+    decode(bytes) {
+      const data = decodeValue(bytes, freeze, classes, shapes);
+      const { value, cloneOnGet } = toStored(data);
+      return { value, cloneOnGet, size: data.size };
+    },
     prepare(original, needsBytes, maxBytes) {
       const copy = copyValue(toData(original), copyOptions, maxBytes);
       // An application's class may fail to encode the copy, for example a frozen one. The writer must learn of that now.

@@ -11,22 +11,31 @@ import {
   newObject,
 } from './build.ts';
 import { buildInstance, builtInClasses, type Classes } from './classes.ts';
+import { instanceBytes } from './instance-size.ts';
+import { type Shapes, temporaryShapes } from './shapes.ts';
 import { readLatin1 } from './short-text.ts';
+import { boxedBytes, hashTableBytes, heap, latin1Bytes, smallIntegerLimit, valueBytes } from './sizes.ts';
 import { formatVersion, isPadded, maxDepth, Tag, viewKinds } from './tag.ts';
 
 /**
- * Decodes the output of `encodeValue`, or throws a `BytesError` if it is invalid. The result shares no memory with
+ * Decodes and measures the output of `encodeValue`, or throws a `BytesError` if it is invalid. The result shares no memory with
  * `bytes`. Throws an `UnreadableValue` if the value needs a class that is not registered.
  */
-export function decodeValue(bytes: Uint8Array, freeze: Freeze = false, classes: Classes = builtInClasses): Built {
+export function decodeValue(
+  bytes: Uint8Array,
+  freeze: Freeze = false,
+  classes: Classes = builtInClasses,
+  shapes: Shapes = temporaryShapes,
+): Built {
   const buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (buffer[0] !== formatVersion && buffer[0] !== extendedFormat)
     throw new BytesError(`value has format ${buffer[0] ?? 'none'}, but this version supports only 1 and 2`);
   const freezer = new Freezer(freeze);
-  const decoder = new Decoder(buffer, freezer, classes);
+  const decoder = new Decoder(buffer, freezer, classes, shapes);
   const value = decoder.read(0);
   decoder.end();
-  return { value, hasMutable: freezer.hasMutable, hasReferences: freezer.hasReferences };
+  const { hasMutable, hasReferences } = freezer;
+  return { value, hasMutable, hasReferences, size: valueBytes(buffer.length, decoder.heapBytes) };
 }
 
 /** Reads one encoded value. It does not extend `ByteReader`, because that would make it 10% slower. */
@@ -34,6 +43,8 @@ class Decoder {
   readonly #buffer: Buffer;
   readonly #freezer: Freezer;
   readonly #classes: Classes;
+  readonly #shapes: Shapes;
+  heapBytes = 0;
   /** Starts after the version byte. */
   #offset = 1;
   /**
@@ -45,7 +56,8 @@ class Decoder {
   /** Whether the last length read was padded, which marks a Buffer (see `ValueWriter.bytes`). */
   #wasLastLengthPadded = false;
 
-  constructor(buffer: Buffer, freezer: Freezer, classes: Classes) {
+  constructor(buffer: Buffer, freezer: Freezer, classes: Classes, shapes: Shapes) {
+    this.#shapes = shapes;
     this.#classes = classes;
     this.#buffer = buffer;
     this.#freezer = freezer;
@@ -72,10 +84,13 @@ class Decoder {
       case Tag.false:
         return false;
       case Tag.positive:
-        return this.#varint();
-      case Tag.negative:
-        return -1 - this.#varint();
+      case Tag.negative: {
+        const magnitude = this.#varint();
+        if (magnitude >= smallIntegerLimit) this.heapBytes += heap.box;
+        return tag === Tag.positive ? magnitude : -1 - magnitude;
+      }
       case Tag.float:
+        this.heapBytes += heap.box;
         return this.#f64();
       case Tag.bigPositive:
       case Tag.bigNegative:
@@ -83,7 +98,7 @@ class Decoder {
       case Tag.latin1:
       case Tag.utf8:
       case Tag.utf16:
-        return this.#text(tag);
+        return this.#countedText(tag);
       case Tag.reference:
         return this.#readReference();
       default:
@@ -103,14 +118,17 @@ class Decoder {
           const key = this.read(depth + 1);
           map.set(key, this.read(depth + 1));
         }
+        this.heapBytes += hashTableBytes(map.size, heap.mapSlot);
         return this.#freezer.markMutable(map);
       }
       case Tag.set: {
         const set = this.#register(new Set<unknown>());
         for (let i = this.#readCount(1); i > 0; i--) set.add(this.read(depth + 1));
+        this.heapBytes += hashTableBytes(set.size, heap.setSlot);
         return this.#freezer.markMutable(set);
       }
       case Tag.date:
+        this.heapBytes += heap.date;
         return this.#freezer.markMutable(this.#register(new Date(this.#f64())));
       case Tag.regexp:
         return this.#readRegExp();
@@ -146,13 +164,14 @@ class Decoder {
     const valueClass = this.#classes.byName.get(name);
     if (valueClass === undefined) throw new UnreadableValue(`its classes option does not have ${show(name)}`);
     // The data belongs to the instance, so it has its own references, and is not frozen.
-    const inner = new Decoder(this.#buffer, new Freezer(false), this.#classes);
+    const inner = new Decoder(this.#buffer, new Freezer(false), this.#classes, this.#shapes);
     inner.#offset = this.#offset;
     inner.#elementCount = this.#elementCount;
     const data = inner.read(depth + 1);
     this.#offset = inner.#offset;
     this.#elementCount = inner.#elementCount;
     const instance = this.#register(buildInstance(valueClass, data));
+    this.heapBytes += instanceBytes(valueClass, instance, inner.heapBytes);
     return valueClass.immutable ? instance : this.#freezer.markMutable(instance);
   }
 
@@ -162,6 +181,7 @@ class Decoder {
     const mutablePartsBefore = this.#freezer.mutableParts;
     const object = this.#register(isBare ? newBareObject() : newObject(count));
     for (let i = 0; i < count; i++) addProperty(object, this.#text(this.#u8()), this.read(depth + 1), i, count);
+    this.heapBytes += this.#shapes.of(Object.keys(object), isBare).heapBytes;
     return this.#freezer.complete(object, mutablePartsBefore);
   }
 
@@ -171,6 +191,7 @@ class Decoder {
     if (this.#elementCount > this.#buffer.length)
       throw new BytesError('array length exceeds the size of the encoded value');
     const mutablePartsBefore = this.#freezer.mutableParts;
+    this.heapBytes += heap.array + length * heap.pointer;
     // A growing array would reserve at least 17 elements.
     const array = this.#register(new Array<unknown>(length));
     for (let i = 0; i < length; i++) {
@@ -194,8 +215,9 @@ class Decoder {
   }
 
   #readRegExp(): object {
-    const source = this.#text(this.#u8());
-    const flags = this.#text(this.#u8());
+    this.heapBytes += heap.regexp;
+    const source = this.#countedText(this.#u8());
+    const flags = this.#countedText(this.#u8());
     try {
       // Using a RegExp changes its `lastIndex`.
       return this.#freezer.markMutable(this.#register(new RegExp(source, flags)));
@@ -206,13 +228,14 @@ class Decoder {
 
   #readError(depth: number, hasFields: boolean): object {
     const mutablePartsBefore = this.#freezer.mutableParts;
-    const name = this.#text(this.#u8());
-    const message = this.#text(this.#u8());
+    this.heapBytes += heap.error;
+    const name = this.#countedText(this.#u8());
+    const message = this.#countedText(this.#u8());
     const error = this.#register(newError(name, message, hasFields));
     defineProperty(error, 'stack', this.read(depth + 1), false);
     if (this.#u8() === Tag.true) defineProperty(error, 'cause', this.read(depth + 1), false);
     for (let i = hasFields ? this.#readCount(3) : 0; i > 0; i--) {
-      const field = this.#text(this.#u8());
+      const field = this.#countedText(this.#u8());
       const isEnumerable = this.#u8() === Tag.true;
       defineProperty(error, field, this.read(depth + 1), isEnumerable);
     }
@@ -223,6 +246,7 @@ class Decoder {
     // Reserve the object's reference index before reading the primitive that it wraps.
     const index = this.#objects.length;
     this.#objects.push({});
+    this.heapBytes += heap.object + heap.pointer;
     const boxed = Object(this.read(depth + 1)) as object;
     this.#objects[index] = boxed;
     return this.#freezer.complete(boxed, this.#freezer.mutableParts);
@@ -243,8 +267,15 @@ class Decoder {
 
   #bigint(isNegative: boolean): bigint {
     const hex = this.#raw().toString('hex');
+    this.heapBytes += boxedBytes(hex.length / 2);
     const magnitude = hex === '' ? 0n : BigInt(`0x${hex}`);
     return isNegative ? -magnitude : magnitude;
+  }
+
+  #countedText(tag: number): string {
+    const text = this.#text(tag);
+    this.heapBytes += tag === Tag.latin1 ? latin1Bytes(text.length) : boxedBytes(2 * text.length);
+    return text;
   }
 
   #text(tag: number): string {
@@ -260,6 +291,7 @@ class Decoder {
   /** Copies the next length-prefixed bytes into a new buffer. */
   #readArrayBuffer(): ArrayBuffer {
     const bytes = this.#raw();
+    this.heapBytes += heap.view + bytes.length;
     return bytes.buffer.slice(bytes.byteOffset, bytes.byteOffset + bytes.length) as ArrayBuffer;
   }
 

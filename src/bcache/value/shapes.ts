@@ -23,7 +23,6 @@ const recentSlots = 256;
 const maxRecentBytes = 4096;
 /** The multiplier of the 32-bit FNV-1a hash. */
 const fnvPrime = 0x01000193;
-const digitZero = 0x30;
 const digitNine = 0x39;
 
 /**
@@ -43,7 +42,7 @@ export class Shapes {
     const slot = 2 * ((ends * 31 + count) & (recentSlots / 2 - 1));
     this.#recent ??= new Array(recentSlots);
     const recent = this.#recent;
-    // As in `countName`, each hash has two slots.
+    // As in `#countName`, each hash has two slots.
     if (matches(recent[slot], keys, isBare)) return recent[slot]!;
     if (matches(recent[slot + 1], keys, isBare)) return recent[slot + 1]!;
     return this.#measure(keys, isBare, slot);
@@ -58,9 +57,9 @@ export class Shapes {
     for (const key of keys) {
       const isNarrow = isLatin1(key);
       encodedBytes += taggedBytes(isNarrow ? key.length : wideTextBytes(key));
-      for (let i = 0; i < key.length; i++) hash = hashCode(hash, key.charCodeAt(i));
+      for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), fnvPrime);
       if (key.charCodeAt(0) <= digitNine && indexPattern.test(key)) indexCount++;
-      else rareBytes += this.countName(hash, isNarrow ? key.length : 2 * key.length, count);
+      else rareBytes += this.#countName(hash, isNarrow ? key.length : 2 * key.length, count);
     }
     const heapBytes = rareBytes + objectBytes(count - indexCount, indexCount, isBare);
     const isCommon = rareBytes === 0 && indexCount === 0 && count <= maxFastProperties;
@@ -76,7 +75,7 @@ export class Shapes {
    * Counts a name in an object with `propertyCount` properties, given the hash of all names up to this one. Returns the
    * memory that the name adds, which is 0 once it is common.
    */
-  countName(hash: number, nameBytes: number, propertyCount: number): number {
+  #countName(hash: number, nameBytes: number, propertyCount: number): number {
     this.#counts ??= new Int32Array(2 * countSlots);
     const counts = this.#counts;
     // Each hash has two slots, so that two common names with the same hash do not displace each other.
@@ -93,19 +92,11 @@ export class Shapes {
   }
 }
 
-/** Adds one character of a name to the hash of the preceding names. */
-export function hashCode(hash: number, code: number): number {
-  return Math.imul(hash ^ code, fnvPrime);
-}
+/** For values that no cache holds, whose names must not become common there. */
+export const temporaryShapes: Shapes = new Shapes();
 
 /** Integer keys are recognized as up to nine ASCII digits without a leading zero. */
 const indexPattern = /^(0|[1-9]\d{0,8})$/;
-
-/** Like `indexPattern`, for an encoded key. */
-export function isIndex(bytes: Uint8Array, start: number, end: number): boolean {
-  for (let at = start; at < end; at++) if (bytes[at]! < digitZero || bytes[at]! > digitNine) return false;
-  return end - start === 1 || (end > start && end - start < 10 && bytes[start] !== digitZero);
-}
 
 function matches(shape: Shape | undefined, keys: readonly string[], isBare: boolean): boolean {
   if (shape === undefined || shape.isBare !== isBare || shape.keys.length !== keys.length) return false;

@@ -1,5 +1,3 @@
-import { detachedAs } from './own-text.ts';
-
 /** Longer strings are rarely property names or repeated values. */
 const maxLength = 24;
 /** Recently repeated strings, indexed by hash. */
@@ -28,17 +26,5 @@ export function readLatin1(buffer: Buffer, start: number, end: number): string {
   let isSame = cachedText.length === length;
   for (let i = 0; isSame && i < length; i++) isSame = cachedText.charCodeAt(i) === buffer[start + i];
   if (!isSame) recentStrings[slot] = buffer.toString('latin1', start, end);
-  return recentStrings[slot]!;
-}
-
-/** Detaches Latin-1 text. A short string that repeats is reused, because database drivers create one for each cell. */
-export function copyLatin1(text: string): string {
-  const { length } = text;
-  if (length > maxLength) return detachedAs(text, 'latin1');
-  let hash = length;
-  for (let at = 0; at < length; at++) hash = (Math.imul(hash, 31) + text.charCodeAt(at)) | 0;
-  const slot = repeatedSlot(hash);
-  if (slot < 0) return detachedAs(text, 'latin1');
-  if (recentStrings[slot] !== text) recentStrings[slot] = detachedAs(text, 'latin1');
   return recentStrings[slot]!;
 }

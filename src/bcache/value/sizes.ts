@@ -17,9 +17,10 @@ export const heap = {
   shape: 150,
   /** A typed array, its ArrayBuffer and their bookkeeping. */
   view: 200,
+  closure: 120,
   regexp: 200,
   error: 300,
-  /** An instance of a registered class, such as a Temporal value with its native part. */
+  /** The least for an instance of a registered class, such as a Temporal value with its native part. */
   instance: 200,
 } as const;
 

@@ -12,9 +12,7 @@ export interface ValueCodec {
    * Decodes a value. Throws an `UnreadableValue` if the application's codec fails, or another error if the bytes are
    * malformed.
    */
-  decode(bytes: Uint8Array): Stored;
-  /** The memory that a valid encoded value takes once it is decoded, in bytes. At least its length. */
-  measure(bytes: Uint8Array): number;
+  decode(bytes: Uint8Array): Measured;
   /** A copy of a value that was stored with `cloneOnGet`. */
   clone(value: unknown): unknown;
 }
@@ -28,8 +26,13 @@ export class UnreadableValue extends Error {}
 /** A value as the cache holds it. */
 export interface Stored {
   readonly value: unknown;
-  /** Whether each `get` must return a copy, because the value cannot be fully frozen. */
+  /** Whether each `get` must return a copy. */
   readonly cloneOnGet: boolean;
+}
+
+export interface Measured extends Stored {
+  /** The memory that the value takes, in bytes. At least the length of its encoding. */
+  readonly size: number;
 }
 
 /** Fields that only some entries have. */

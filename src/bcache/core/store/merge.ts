@@ -77,8 +77,8 @@ function mergeSet(store: LocalStore, space: Space, change: Change, source: Sourc
     store.outdate(space, change.key, change, isObsolete ? 'expire' : 'delete');
     return true;
   }
-  const { value, cloneOnGet } = codec.decode(change.value);
-  const bytes = sizeOf(key, codec.measure(change.value), tags);
+  const { value, cloneOnGet, size } = codec.decode(change.value);
+  const bytes = sizeOf(key, size, tags);
   if (!store.admit(space, key, change, bytes)) return true;
   // This node's fill stays recognizable after a peer has renewed it.
   const isRenewal = slot >= 0 && store.entries.stampAt(slot) === stamp && store.entries.originAt(slot) === origin;
@@ -128,6 +128,7 @@ function acceptOrDiscard(
 
 /** Treats an unreadable value as a miss on this node. It still supersedes an older value. */
 function mergeUnreadable(store: LocalStore, space: Space, change: Change, error: UnreadableValue): boolean {
+  store.noteUnreadable(change);
   if (!supersedes(factsOf(store, space, change, undefined))) return false;
   store.outdate(space, change.key, change, 'delete');
   store.options.onUnreadable?.(space.name, change.key, error);

@@ -6,6 +6,7 @@
 // A version consists of a stamp, an origin and a dot (`version.ts`). A `Space` is a namespace, and a slot is the index
 // of an entry, or -1 for none.
 
+import { QueueMap } from '#base';
 import { type Candidate, Deletions, deletionRecord } from '../deletions/deletions.ts';
 import { keyHash } from '../deletions/hashed-tombstones.ts';
 import type { Limits } from '../memory/budget.ts';
@@ -13,11 +14,19 @@ import { Entries } from '../memory/entries.ts';
 import type { EntriesOptions, Removal } from '../memory/entries-options.ts';
 import { KeyIndex } from '../memory/key-index.ts';
 import { maxSlots } from '../memory/slots.ts';
-import type { Space } from '../memory/space.ts';
-import { type Change, ChangeKind } from '../record/change.ts';
+import { fullKey, type Space } from '../memory/space.ts';
+import { type Change, ChangeKind, noBytes } from '../record/change.ts';
 import { classify, type Facts, type Verdict } from '../record/classify.ts';
 import { decodeCounterTags, expiryRange, isCounter } from '../record/counter.ts';
-import { type EvictReason, type Put, type RemoveReason, type Stored, sizeOf } from '../record/entry.ts';
+import {
+  type EvictReason,
+  type Measured,
+  type Put,
+  type RemoveReason,
+  type Stored,
+  sizeOf,
+  UnreadableValue,
+} from '../record/entry.ts';
 import { compareVersions, rankOf, type Version } from '../record/version.ts';
 import { Counters } from './counters.ts';
 import { Spaces, spaceLimitError } from './spaces.ts';
@@ -53,6 +62,7 @@ export interface StoreOptions extends Limits, Pick<EntriesOptions, 'namespaces' 
 const maxValueBytes = 32 * 1024 * 1024;
 /** Bounds for the default number of hashed tombstones, which is otherwise `maxKeys`. */
 const minHashedTombstones = 1_024;
+const maxUnreadable = 10_000;
 const maxHashedTombstones = 65_536;
 
 /**
@@ -76,6 +86,8 @@ export class LocalStore {
   hasDropped = false;
   /** The highest stamp of any value that this node has filled. */
   latestFillStamp = 0;
+  /** The latest records that this node could not decode, without their values. */
+  readonly #unreadable = new QueueMap<string, Change>();
 
   constructor(options: StoreOptions) {
     const { maxKeys, codec, now, clusterOffset, onEvict, onRemove } = options;
@@ -300,20 +312,37 @@ export class LocalStore {
     // Accept an `unknown` verdict, because the second tier reflects the deletions that this node has forgotten.
     if (classify(this.factsOf(space, key, { version: change, tags, isFromTier: true })) === 'outdated')
       return undefined;
-    let stored: Stored;
+    let stored: Measured;
     try {
       stored = this.options.codec.decode(change.value);
-    } catch {
+    } catch (error) {
+      if (error instanceof UnreadableValue) this.noteUnreadable(change);
       return undefined;
     }
     // A later counter, which this node no longer holds, has replaced the value.
     if (this.counters.hides(space, key, stamp, () => stored.value)) return undefined;
-    const bytes = sizeOf(key, this.options.codec.measure(change.value), tags);
+    const bytes = sizeOf(key, stored.size, tags);
     const version = { stamp, origin, dot };
     const deadlineMs = this.deadlineOf(change);
     if (this.admit(space, key, version, bytes))
       this.entries.put(space, key, { ...version, ...stored, graceMs, tags, fillMs: 0, bytes, deadlineMs });
     return stored;
+  }
+
+  noteUnreadable(change: Change): void {
+    const name = fullKey(change.space, change.key);
+    if (compareVersions(change, this.#unreadable.get(name) ?? change) < 0) return;
+    this.#unreadable.set(name, { ...change, value: noBytes });
+    if (this.#unreadable.size > maxUnreadable) this.#unreadable.delete(this.#unreadable.oldestKey()!);
+  }
+
+  /** Whether a key's current value, with a stamp of at least `minStamp`, is missing because this node cannot decode it. */
+  isUnreadable(space: Space, key: string, minStamp: number): boolean {
+    const version = this.#unreadable.get(fullKey(space.name, key));
+    if (version === undefined || version.stamp < minStamp || this.deadlineOf(version) <= this.options.now())
+      return false;
+    // As for a record of the second tier, its own tombstone must not hide it.
+    return classify(this.factsOf(space, key, { version, tags: version.tags, isFromTier: true })) !== 'outdated';
   }
 
   /** Whether this node holds the value of a record. Creates the record's namespace if it does not exist. */
