@@ -30,7 +30,7 @@ export interface WriteOptions {
 export interface RunningFill {
   /** The stamp of its result. */
   readonly stamp: number;
-  /** Lets peers accept the result despite its old stamp (`certainty.ts`). Call it just before storing the result. */
+  /** Lets peers accept the result despite its old stamp (`voucher.ts`). Call it just before storing the result. */
   vouch(): void;
   /** Whether this node has learned since the start that the key or one of these tags was deleted, whatever the stamp. */
   hasLearnedOfDeletion(tags: readonly string[]): boolean;

@@ -44,7 +44,7 @@ for (const [bug, story, fault, ...changes] of [
     'a complete peer is always worth a state',
     'joinLater',
     /full states/,
-    ['status === undefined ||', '!status.isPartial ||'],
+    ['report.status?.keys,', 'report.status?.isPartial ? report.status.keys : undefined,'],
   ],
   ['a donor does not vouch', 'catchUp', /lacks/, noVoucher],
   ['a filler does not watch its key', 'fill', /lacks/, ['!this.fills.isUnchangedSince(hash, stamp)', 'true']],

@@ -19,7 +19,7 @@ const highestRank = 0xffff_ffff;
  * The table is four-way set-associative. When a row is full, its oldest entry is dropped and that entry's stamp becomes
  * the row's floor. Keys that are not in the row are rejected up to this stamp. A valid old record can therefore be
  * rejected, which causes a miss but never a stale value. Joins and fills produce old records; `overflow.ts`,
- * `running-fills.ts` and `certainty.ts` keep the floors from rejecting them.
+ * `running-fills.ts` and `voucher.ts` keep the floors from rejecting them.
  *
  * A version consists of a stamp (the write's cluster time) and a rank (a hash of the writing node, which breaks ties).
  * The table uses 20 bytes per entry and 16 per row, up to 1.5 MiB.

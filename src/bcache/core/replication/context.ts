@@ -48,7 +48,7 @@ export interface PeerReport {
 }
 
 /**
- * A voucher is a peer's assurance that its records were current when it issued them (`certainty.ts`). This one covers
+ * A voucher is a peer's assurance that its records were current when it issued them (`voucher.ts`). This one covers
  * the records that `origin` issued after `dot`.
  */
 export interface PeerVoucher {

@@ -11,11 +11,10 @@
 // extra transfers, called top-ups (`top-up.ts`). In the code, the sender of a state is called its donor.
 //
 // A voucher is the sender's guarantee that its records from a certain time on are current. It lets the receiver accept
-// those records even if it has forgotten the deletions from that period (`certainty.ts`).
+// those records even if it has forgotten the deletions from that period (`voucher.ts`).
 
 import { type Change, ChangeKind } from '../record/change.ts';
 import { canMergeAgain, orderEvictionByAge, slotsOf, slotsWrittenSince } from '../store/contents.ts';
-import { computeSharedDot, createVoucher } from './certainty.ts';
 import type { ReplicatorContext } from './context.ts';
 import { MessageType, type PositionEntry, StateReach, statusEntry, statusOf } from './message.ts';
 import { coversPositions } from './positions.ts';
@@ -25,6 +24,7 @@ import { addRefetch, completeRefetch, expireRefetches, nextRefetchPeer } from '.
 import { flush, requestAllPositions, requestPositions, sendPositions } from './send.ts';
 import { idleTimeoutMs, StateDonor, type StatePart, type StateReceiver } from './state-transfer.ts';
 import { isClearlyMore, minSurplus, topUpMs } from './top-up.ts';
+import { computeSharedDot, createVoucher } from './voucher.ts';
 
 /** Maximum number of concurrent outgoing transfers. */
 const maxDonors = 4;

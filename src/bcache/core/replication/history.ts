@@ -7,7 +7,7 @@ import type { ReplicatorContext } from './context.ts';
 
 /** The interval between two trims. An update is freed at the second trim after its arrival, at the earliest. */
 const trimIntervalMs = 5_000;
-/** The newest updates fill this share of the log even if they are confirmed, because vouchers read them (`certainty.ts`). */
+/** The newest updates fill this share of the log even if they are confirmed, because vouchers read them (`voucher.ts`). */
 const keptShare = 1 / 32;
 
 /** Call this when a peer has gone. A peer that returns after `deletionDelayMs` needs a full state in any case. */

@@ -76,7 +76,7 @@ export interface Status {
   readonly isClosing: boolean;
   /**
    * The sender guarantees that subsequent records with at least this stamp are not superseded by any update that its
-   * positions cover (`certainty.ts`).
+   * positions cover (`voucher.ts`).
    */
   readonly vouchesSince?: number;
 }

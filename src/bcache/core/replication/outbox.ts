@@ -30,12 +30,14 @@ export class Outbox {
     this.#count++;
   }
 
-  /**
-   * Removes all updates and returns them as one batch from `origin`. `last` is the last update's sequence number. The
-   * outbox must not be empty.
-   */
+  /** Returns all updates as one batch from `origin`. `last` is the last update's sequence number. There must be one. */
+  peek(origin: string, last: number): Batch {
+    return encodeBatch(origin, last - this.#count + 1, this.#count, this.#writer.finish());
+  }
+
+  /** Like `peek`, but removes the updates. */
   take(origin: string, last: number): Batch {
-    const batch = encodeBatch(origin, last - this.#count + 1, this.#count, this.#writer.finish());
+    const batch = this.peek(origin, last);
     this.#writer.reset();
     this.#run = { dot: 0, space: undefined };
     this.#count = 0;

@@ -6,7 +6,6 @@
 // longer in any log can only be recovered from a full state, a copy of all records of a peer.
 
 import { clockErrorMs } from '../record/cluster-time.ts';
-import { createVoucher } from './certainty.ts';
 import type { ReplicatorContext } from './context.ts';
 import {
   departedUpdateCount,
@@ -21,6 +20,7 @@ import { advanceReadiness } from './readiness.ts';
 import { refetchFrom } from './refetch.ts';
 import { pull, requestState, sendPositions } from './send.ts';
 import { mayTopUpFrom } from './top-up.ts';
+import { createVoucher } from './voucher.ts';
 
 export type PositionsMessage = Extract<Message, { readonly type: typeof MessageType.positions }>;
 
@@ -39,7 +39,7 @@ export function receivePositions(context: ReplicatorContext, from: string, messa
   // The first entry describes the sender's own updates.
   const senderOrigin = entries[0]?.origin;
   if (senderOrigin !== undefined && nodeOf(senderOrigin) === from) context.peerOrigins.set(from, senderOrigin);
-  // The peer may guarantee that its next records are current. Keep that guarantee until they arrive (`certainty.ts`).
+  // The peer may guarantee that its next records are current. Keep that guarantee until they arrive (`voucher.ts`).
   const voucher = createVoucher(context, entries, { excludedOrigin: senderOrigin });
   if (voucher !== undefined) context.vouchers.set(from, { origin: entries[0]!.origin, dot: entries[0]!.dot, voucher });
   let needsState = context.isStale;

@@ -48,7 +48,7 @@ import { isAwaitingTopUp } from './top-up.ts';
  * - `version.ts` decides which of two records wins, `cluster-time.ts` issues the stamps for that, `merge.ts` merges.
  * - `send.ts` sends updates and requests. `receive-updates.ts` and `receive-positions.ts` process incoming messages.
  * - `readiness.ts` decides when a new node has the data of its cluster, `final-sync.ts` when a closing node may leave.
- * - `certainty.ts` lets a node that has dropped tombstones accept old records.
+ * - `voucher.ts` lets a node that has dropped tombstones accept old records.
  * - `top-up.ts` fetches more keys (a top-up) if a full state came from a peer that has evicted some.
  * - `refetch.ts` fetches dropped values again after a change of limits, and `history.ts` frees confirmed updates.
  * - `full-state.ts` syncs new and long-disconnected nodes, and `departed.ts` spreads the updates of departed nodes.
@@ -140,7 +140,7 @@ export class Replicator extends ReplicatorContext {
    *
    * The value is stamped with the time at which its computation started. A peer that has since dropped tombstones
    * cannot tell whether the key was deleted meanwhile, and would reject it. This method sends this node's positions,
-   * from which the peer can rule that out (`certainty.ts`).
+   * from which the peer can rule that out (`voucher.ts`).
    *
    * `updatesBefore` is what the counter `this.updates` (updates issued or received) was when the computation started.
    * If there were only a few updates since then, nothing is sent.

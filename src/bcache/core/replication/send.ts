@@ -52,7 +52,7 @@ const rowsPerSafeUpdate = 16;
 
 /**
  * Assures peers that the result of a filler (a `getOrSet` callback) is current, by sending the positions that this node
- * has checked it against (`certainty.ts`). Call it before publishing the result. `updatesBefore` is the value of the
+ * has checked it against (`voucher.ts`). Call it before publishing the result. `updatesBefore` is the value of the
  * counter `context.updates` when the filler started.
  *
  * Peers need this only if so many updates happened during the fill that their tombstone tables may have overflowed.

@@ -139,7 +139,7 @@ export class StateReceiver {
   readonly refetch: Refetch | undefined;
   /**
    * Looks up the updates that this node has seen but the sender had not, so that a merge can tell whether a record is
-   * current (`certainty.ts`).
+   * current (`voucher.ts`).
    */
   voucher: Voucher | undefined;
   /** How many more keys than this node the sender had when the transfer began. */

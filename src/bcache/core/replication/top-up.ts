@@ -6,7 +6,7 @@
 // A state is a copy of all records of a peer. Positions say how many updates a node has seen from each origin (one run
 // of a node). `TopUp` in `context.ts` holds the progress of the search.
 
-import type { ReplicatorContext } from './context.ts';
+import type { ReplicatorContext, TopUp } from './context.ts';
 import { type PositionEntry, Readiness, StateReach } from './message.ts';
 import { coversPositions } from './positions.ts';
 
@@ -27,18 +27,26 @@ export function offersKeys(context: ReplicatorContext, peer: string): boolean {
   const report = peerReports.get(peer);
   // `taken` lists the peers whose records are already merged.
   if (topUp === undefined || topUp.taken.has(peer) || report?.hasData !== true || store.isFull) return false;
-  const { status, readiness, entries } = report;
-  // Each update that is still in transit to this node can add a key.
-  const updatesInTransit = entries.reduce(
+  const updatesInTransit = report.entries.reduce(
     (sum, { origin, seen }) => sum + Math.max(0, seen - positions.seen(origin)),
     0,
   );
-  // `surplus` is an extra tolerance, which grows after each transfer that added no keys.
-  const expectedKeyCount = context.countLastingKeys() + updatesInTransit + topUp.surplus;
-  if (status !== undefined && isClearlyMore(status.keys, expectedKeyCount)) return true;
+  // Each update that is still in transit to this node can add a key.
+  const expectedKeys = context.countLastingKeys() + updatesInTransit;
+  return isWorthTransfer(topUp, expectedKeys, report.status?.keys, report.readiness === Readiness.ready);
+}
+
+/** Whether a peer with `peerKeys` keys, or an unknown number, probably has some that this node is missing. */
+export function isWorthTransfer(
+  { surplus, hasGained }: Pick<TopUp, 'surplus' | 'hasGained'>,
+  expectedKeys: number,
+  peerKeys: number | undefined,
+  isPeerReady: boolean,
+): boolean {
+  if (peerKeys !== undefined && isClearlyMore(peerKeys, expectedKeys + surplus)) return true;
   // A peer without more keys may still have different keys. Try it if its count is unknown, or if the last transfer
   // helped.
-  return readiness === Readiness.ready && (status === undefined || topUp.hasGained);
+  return isPeerReady && (peerKeys === undefined || hasGained);
 }
 
 /**

@@ -17,7 +17,7 @@ import type { LocalStore } from './store.ts';
 
 /**
  * Returns the updates that this node has seen but a record's sender had not, or undefined if they cannot be determined
- * for this stamp (`certainty.ts`).
+ * for this stamp (`voucher.ts`).
  */
 export type Voucher = (stamp: number) => { concerns(record: Change): boolean } | undefined;
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { churn, forgetful, Pool } from '../../test/pool.ts';
-import { computeSharedDot, createVoucher } from './certainty.ts';
 import { statusEntry } from './message.ts';
+import { computeSharedDot, createVoucher } from './voucher.ts';
 
 /** An aged node, a record that it has not received, and the voucher of a sender that has seen none of its updates. */
 function vouching(vouchesSince: number, logBytes = 2 ** 20) {
@@ -34,6 +34,13 @@ test('a voucher does not cover records that are older than an update that has le
   const { pool, isConcerned } = vouching(1, 1_024);
   for (let i = 0; i < 3; i++) churn(pool, 'b');
   assert.equal(isConcerned(), undefined);
+});
+
+test('a voucher includes the updates that this node has not sent yet, and leaves them unsent', () => {
+  const { pool, isConcerned } = vouching(1);
+  churn(pool, 'b');
+  pool.set('b', 'k', 'newer');
+  assert.deepEqual([isConcerned(), pool.get('b').replicator.outbox.count], [true, 1]);
 });
 
 test('two nodes share all updates before the first one that the peer has missed', () => {
