@@ -314,10 +314,15 @@ export class ServingMonitor {
       facts.isLeaderOverdue = ticks.leaderless >= maxLeaderlessTicks;
       ticks.down = this.rules.isDown ? ticks.down + 1 : 0;
       // The first calls only gather the responses of the other nodes.
-      this.#isOutageLocal = !facts.checkTransient && facts.pollLocalOutage?.(ticks.unserved) === true;
+      this.#isOutageLocal =
+        !facts.checkTransient && facts.pollLocalOutage?.(ticks.unserved, this.#retractLocalOutage) === true;
     }
     this.#notify();
   }
+
+  readonly #retractLocalOutage = (): void => {
+    this.#isOutageLocal = false;
+  };
 
   #notify(): void {
     for (const listener of [...this.#listeners]) listener();

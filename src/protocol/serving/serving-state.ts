@@ -21,8 +21,11 @@ export interface ServingSources {
   readonly whyNoLeader?: () => string | undefined;
   /** Why the node cannot serve reads although the leader can, or undefined if it is not stuck. */
   readonly whyStuck?: () => string | undefined;
-  /** Whether other nodes can probably serve. Called at each tick in which this node cannot, with their number. */
-  readonly pollLocalOutage?: (ticks: number) => boolean;
+  /**
+   * Whether other nodes can probably serve. Called at each tick in which this node cannot, with their number. `retract`
+   * withdraws the result before the next tick.
+   */
+  readonly pollLocalOutage?: (ticks: number, retract: () => void) => boolean;
   /** Defined for an embedded node, whose application has no other node. Whether it is in an outage that will pass. */
   readonly checkTransient?: (() => boolean) | undefined;
 }

@@ -145,7 +145,7 @@ export class Replica {
       hasLeader: () => this.hasLeader,
       whyNoLeader: () => options.localNode.noClusterAdvice,
       whyStuck: () => this.health.node.checkStuck(),
-      pollLocalOutage: (ticks) => members.localOutage.poll(ticks),
+      pollLocalOutage: (ticks, retract) => members.localOutage.poll(ticks, retract),
       checkTransient: this.#checkOutage,
     });
     if (this.#checkOutage) this.serving.listen(this.#checkOutage);

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { pause, timeoutScale } from '#base';
+import { ServingMonitor } from '#protocol/commands';
 import { HandClock, turn } from '#testing';
 import { LocalOutage } from './local-outage.ts';
 
@@ -83,6 +85,41 @@ test('an outage is not local if the network has returned between two polls', asy
     await turn();
     assert.equal(outage.poll(), later === 'unreachable');
   }
+});
+
+test('after a partition, a node has two seconds to find the leader that the others report', async () => {
+  const clock = new HandClock();
+  const others: Voter[] = ['unreachable', 'unreachable'];
+  const isLocal = leaderless(others, false, false, clock);
+  assert.equal(await isLocal(), true);
+  others.fill('serving');
+  assert.equal(await isLocal(), false);
+  clock.pass(2_000);
+  assert.equal(await isLocal(), true);
+});
+
+test('the result is retracted as soon as a host responds, and the failure of an older probe does not renew it', async () => {
+  const clock = new HandClock();
+  let isCut = true;
+  const outage = new LocalOutage({
+    status: () => ({ id: 1, leader: undefined, confState: { voters: [1, 2, 3] } }) as never,
+    health: { checkStuckAlone: () => false },
+    survey: () => new Map(),
+    probeHost: async () => !isCut || pause(clock, 900).then(() => false),
+    clock,
+  });
+  const serving = new ServingMonitor({ clock, hasLeader: () => false, pollLocalOutage: outage.poll.bind(outage) });
+  const pass = async (ms: number): Promise<boolean> => {
+    for (let left = ms; left > 0; left -= 10) {
+      clock.pass(10);
+      await turn();
+    }
+    return serving.isServedElsewhere(/* failsFast */ true);
+  };
+  serving.start();
+  assert.equal(await pass(3_000 * timeoutScale + 200), true);
+  isCut = false;
+  assert.deepEqual([await pass(100), await pass(750), await pass(1_000)], [false, false, false]);
 });
 
 test('a node that has a leader has a local outage only if it is stuck alone', () => {
