@@ -25,14 +25,20 @@ export interface RecoveryResult {
   readonly timeouts: number;
 }
 
-function chooseOptions(seed: number, writeMs: number, syncsMs: readonly number[]): SiteOptions {
+function chooseOptions(seed: number, writeMs: number, syncsMs: readonly number[], maxValueBytes = 100): SiteOptions {
   const random = new SeededRandom(seed);
   const syncMs = syncsMs[seed % syncsMs.length]!;
-  return { seed, writeMs, syncMs, valueBytes: [20, 1_000][random.below(2)]!, linkMs: [0.1, 2, 40][random.below(3)]! };
+  return {
+    seed,
+    writeMs,
+    syncMs,
+    valueBytes: [20, maxValueBytes][random.below(2)]!,
+    linkMs: [0.1, 2, 40][random.below(3)]!,
+  };
 }
 
 /** A write can wait for the earlier batch of its connection, and each batch for earlier syncs on two nodes. */
-const latencyLimitMs = ({ syncMs, linkMs }: SiteOptions): number => 7 * syncMs + 2 * linkMs + 250;
+const latencyLimitMs = ({ syncMs, linkMs }: SiteOptions): number => 6 * syncMs + 2 * linkMs + 250;
 
 const isLate = ({ hasSucceeded, latencyMs }: Outcome, limitMs: number): boolean => !hasSucceeded || latencyMs > limitMs;
 
@@ -58,7 +64,10 @@ export function simulateSlowDisk(seed: number): Promise<KeepingUpResult> {
     const expectedCount = leaveEarly(site, member);
     await site.cluster.sleep(scheduler.between(0, 3_000));
     const scriptAtMs = site.nowMs;
-    member.process.post(() => member.process.spend(scriptMs));
+    member.process.post(() => {
+      member.node.replica.log.announceBusy();
+      member.process.spend(scriptMs);
+    });
     await Promise.all(loads);
     await site.cluster.sleep(limitMs);
     const count = Number(await ask(member.node.connect(), 'incrby', 'count', '0'));
@@ -76,7 +85,7 @@ export function simulateSlowDisk(seed: number): Promise<KeepingUpResult> {
 /** Connects clients that do not wait for their replies. Returns the number of increments that must be applied. */
 function leaveEarly(site: Site, member: ScriptedMember): number {
   const increments = encodeCommand('INCR', 'count').repeat(20);
-  const largeWrites = encodeCommand('SET', 'large', 'v'.repeat(300)).repeat(1_000);
+  const largeWrites = encodeCommand('SET', 'large', 'v'.repeat(130)).repeat(900);
   for (let count = 0; count < 4; count++) {
     site.connect(member, 'redis').resume().end(increments);
     const closing = site.connect(member, 'redis');
@@ -115,7 +124,7 @@ export function simulateStall(seed: number): Promise<RecoveryResult> {
 
 /** A cluster on slow machines gets a quarter of its capacity, and three times its capacity for 5 s. */
 export function simulateBurst(seed: number, protocol: Protocol): Promise<RecoveryResult> {
-  const options = chooseOptions(seed, 2, [0, 5]);
+  const options = chooseOptions(seed, 2, [0, 5], 1_000);
   const site = new Site(options);
   const { members } = site.cluster;
   const capacity = protocol === 'redis' ? 600 : 300;

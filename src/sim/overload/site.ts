@@ -16,7 +16,7 @@ export interface SiteOptions {
   readonly valueBytes: number;
   /** The one-way delay between the clients and the nodes. */
   readonly linkMs: number;
-  /** With 0, the cluster is in memory. The disks become this slow only after the bootstrap. */
+  /** With 0, the cluster is in memory. The disks become this slow only after `warmUpMs`. */
   readonly syncMs: number;
 }
 
@@ -27,6 +27,8 @@ export interface Outcome {
   readonly hasSucceeded: boolean;
 }
 
+/** In this time, the first writes open the sessions of the nodes, which takes several syncs. */
+const warmUpMs = 500;
 /** The approximate size of a command apart from its value. */
 const overheadBytes = 30;
 
@@ -70,7 +72,9 @@ export class Site {
 
   run<Result>(script: () => Promise<Result>): Promise<Result> {
     return this.cluster.run(() => {
-      for (const member of this.cluster.members) member.syncMs = this.options.syncMs;
+      this.cluster.scheduler.after(warmUpMs, () => {
+        for (const member of this.cluster.members) member.syncMs = this.options.syncMs;
+      });
       return script();
     });
   }
