@@ -21,7 +21,8 @@ export function parseCursor(argument: Uint8Array): number {
   const text = cStringOf(argument);
   // Allow a plus sign and leading zeros, followed by at most 20 significant digits.
   const [, digits] = /^\+?0*([1-9]\d{0,19}|0)$/.exec(text) ?? [];
-  if (digits === undefined || BigInt(digits) >= 2n ** 64n) throw new RespError('ERR invalid cursor');
+  if (digits === undefined || (digits.length === 20 && BigInt(digits) >= 2n ** 64n))
+    throw new RespError('ERR invalid cursor');
   return Math.min(Number(digits), Number.MAX_SAFE_INTEGER);
 }
 
