@@ -1,14 +1,13 @@
-// The latency of a caller that sends one command and waits, beside redis-server. Prints a table of docs/performance.md, in which
-// each time is a median in microseconds, with its ratio to Redis in the same round. Needs Linux, and a network namespace of its own
-// for the count of TCP segments. Uses the bundle in lib/.
+// One caller that sends a command and waits, beside redis-server. Prints the tables of docs/development/benchmarks.md: the median
+// latency and the CPU time of all servers in microseconds, each with its ratio to Redis in the same round. Needs Linux. Uses the
+// bundle in lib/.
 //
 //   --rounds N               default 5
-import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { eventually } from '#testing';
-import { Bench, median } from './cluster.mjs';
+import { Bench, byRole, median, processorUs } from './cluster.mjs';
 import { ask, encoded, startRedis } from './redis.mjs';
 
 const { values: options } = parseArgs({
@@ -16,23 +15,20 @@ const { values: options } = parseArgs({
 });
 const pathOf = (file) => fileURLToPath(new URL(file, import.meta.url));
 const roundMs = 500;
-const warmUpMs = 2_500;
+const warmUpMs = 3_000;
 
-/** Sends `request(count)` after each reply. Resolves with the median time, and the TCP segments of a request. */
-function drive(port, request, forMs, isWhole = () => true) {
-  const segments = () =>
-    Number(
-      readFileSync('/proc/net/snmp', 'utf8')
-        .match(/^Tcp:.*/gm)[1]
-        .split(' ')[11],
-    );
-  const [times, endMs, before] = [[], performance.now() + forMs, segments()];
+/** Sends `request` to the first server after each reply. Resolves with the median latency, and the servers' CPU time. */
+function drive(servers, request, forMs, isWhole = () => true) {
+  const cpuUs = () => servers.reduce((sum, { child }) => sum + processorUs(child), 0);
+  const times = [];
+  const cpuBeforeUs = cpuUs();
+  const endMs = performance.now() + forMs;
   let startMs;
   const send = () => {
     startMs = performance.now();
-    socket.write(request(times.length));
+    socket.write(request);
   };
-  const socket = connect({ port, host: '127.0.0.1', noDelay: true }, send);
+  const socket = connect({ port: servers[0].rpc, host: '127.0.0.1', noDelay: true }, send);
   return new Promise((resolve, reject) =>
     socket.on('error', reject).on('data', (data) => {
       if (data[0] === 0x2d) return reject(new Error(String(data)));
@@ -40,7 +36,7 @@ function drive(port, request, forMs, isWhole = () => true) {
       times.push(1_000 * (performance.now() - startMs));
       if (performance.now() < endMs) return send();
       socket.destroy();
-      resolve({ us: median(times), segments: (segments() - before) / times.length });
+      resolve({ latency: median(times), cpu: (cpuUs() - cpuBeforeUs) / times.length });
     }),
   );
 }
@@ -56,54 +52,67 @@ async function print(head, rows) {
       for (const cell of cells) results.push(await cell(roundMs));
       rounds.push(results);
     }
-    const texts = cells.map((_, at) => {
-      const of = (pick) => median(rounds.map((results) => pick(results[at], results[0])));
-      const us = of((one) => one.us);
-      const ratio = of((one, reference) => one.us / reference.us).toPrecision(2);
-      const segments = `, ${of((one) => one.segments).toFixed(0)} segments`;
-      return `${us.toFixed(us < 10 ? 1 : 0)}${at === 0 ? '' : ` (${ratio}×)`}${segments}`;
-    });
-    console.log(`| ${[name, ...texts].join(' | ')} |`);
+    const textOf = (at, measure) => {
+      const us = median(rounds.map((results) => results[at][measure])).toFixed(0);
+      const ratio = median(rounds.map((results) => results[at][measure] / results[0][measure])).toFixed(1);
+      return at === 0 ? us : `${us} (${ratio}×)`;
+    };
+    console.log(
+      `| ${[name, ...cells.map((_, at) => `${textOf(at, 'latency')} / ${textOf(at, 'cpu')}`)].join(' | ')} |`,
+    );
   }
 }
 
-async function servers(bench) {
-  const [redis, ...replicas] = [await startRedis(bench), await startRedis(bench), await startRedis(bench)];
-  for (const { rpc } of replicas) await ask(rpc, ['REPLICAOF', '127.0.0.1', String(redis.rpc)]);
-  const isReplicated = async () => (await ask(redis.rpc, ['INFO', 'replication'])).match(/state=online/g)?.length === 2;
-  await eventually('Redis has two replicas', isReplicated);
-  const cluster = (level) =>
-    bench.cluster(() => ['--resp', '--read-consistency', level], [], { bin: pathOf('../lib/dcache-bin.js') });
-  const [usual, leased] = [await cluster('linearizable'), await cluster('lease')];
-  const [get, set] = [encoded(['GET', 'key']), encoded(['SET', 'key', 'v'.repeat(100)])];
-  const script = encoded(['EVAL', "return redis.call('set', KEYS[1], 'v')", '1', 'other']);
-  const of =
-    ({ rpc }, request, isWhole) =>
-    (ms) =>
-      drive(rpc, () => request, ms, isWhole);
-  const waiting = (request) => of(redis, request + encoded(['WAIT', '1', '0']), (data) => data.includes(':'));
-  const both = (nodes, request) => nodes.slice(0, 2).map((node) => of(node, request));
-  /** Each node is read every 20 ms meanwhile. */
-  const withLeases = (measure) => async (ms) => {
-    const sockets = leased.map(({ rpc }) => connect(rpc, '127.0.0.1').resume());
-    const timer = setInterval(() => sockets.map((socket) => socket.write(encoded(['GET', 'other']))), 20);
-    const result = await measure(ms);
+const get = encoded(['GET', 'key']);
+const set = encoded(['SET', 'key', 'v'.repeat(100)]);
+const script = encoded(['EVAL', "return redis.call('set', KEYS[1], 'v')", '1', 'other']);
+
+/** Starts a Redis primary with `count - 1` replicas, and a cluster of `count` nodes for each consistency level. */
+async function compare(count) {
+  using cleanup = new DisposableStack();
+  const bench = cleanup.adopt(new Bench(), (started) => started.end());
+  const redis = [];
+  while (redis.length < count) redis.push(await startRedis(bench));
+  const [primary, ...replicas] = redis;
+  for (const { rpc } of replicas) await ask(rpc, ['REPLICAOF', '127.0.0.1', String(primary.rpc)]);
+  const countReplicas = async () => (await ask(primary.rpc, ['INFO', 'replication'])).split('state=online').length - 1;
+  await eventually('Redis has its replicas', async () => (await countReplicas()) === replicas.length);
+  const clusters = {};
+  for (const level of ['linearizable', 'lease', 'local'])
+    clusters[level] = await bench.cluster(() => ['--resp', '--read-consistency', level], [], {
+      count,
+      bin: pathOf('../lib/dcache-bin.js'),
+    });
+  for (const [{ rpc }] of [redis, ...Object.values(clusters)]) await ask(rpc, ['SET', 'key', 'v'.repeat(100)]);
+
+  const onRedis = (request) => (ms) =>
+    request === get || count === 1
+      ? drive(redis, request, ms)
+      : drive(redis, request + encoded(['WAIT', '1', '0']), ms, (data) => data.includes(':'));
+  /** A voter holds a lease only while it serves reads, so a write at that level runs beside a read every 20 ms. */
+  const onNode = (level, request, at) => async (ms) => {
+    const nodes = await byRole(clusters[level]);
+    const readers =
+      level === 'lease' && request !== get ? nodes.map(({ rpc }) => connect(rpc, '127.0.0.1').resume()) : [];
+    const timer = setInterval(() => readers.map((socket) => socket.write(encoded(['GET', 'third']))), 20);
+    const result = await drive([nodes[at], ...nodes.toSpliced(at, 1)], request, ms);
     clearInterval(timer);
-    for (const socket of sockets) socket.end();
+    for (const socket of readers) socket.end();
     return result;
   };
-  for (const { rpc } of [redis, usual[0], leased[0]]) await ask(rpc, ['SET', 'key', 'v'.repeat(100)]);
+  const places = count === 1 ? ['Node'] : ['Leader', 'Follower'];
   await print(
-    ['three servers', 'Redis', 'leader', 'follower'],
-    [
-      ['`GET` at the level `lease`', of(redis, get), ...both(leased, get)],
-      ['`GET`, linearizable', of(redis, get), ...both(usual, get)],
-      ['`SET`; Redis with `WAIT 1`', waiting(set), ...both(usual, set)],
-      ['`SET` while all voters hold leases', waiting(set), ...both(leased, set).map(withLeases)],
-      ['`EVAL` with one write; Redis with `WAIT 1`', waiting(script), ...both(usual, script)],
-    ],
+    [count === 1 ? 'One server' : 'Three servers', 'Redis', ...places],
+    Object.entries({ GET: get, SET: set, EVAL: script }).flatMap(([name, request]) =>
+      Object.keys(clusters).map((level) => [
+        `\`${name}\`, \`${level}\``,
+        onRedis(request),
+        ...places.map((_, at) => onNode(level, request, at)),
+      ]),
+    ),
   );
 }
 
-const bench = new Bench();
-await servers(bench).finally(() => bench.end());
+await compare(1);
+await compare(3);
+process.exit();
