@@ -4,18 +4,6 @@ import { viewKinds } from './tag.ts';
 /** Types that the encoding supports in addition to plain objects, arrays and typed arrays. */
 export type BuiltIn = 'map' | 'set' | 'date' | 'regexp' | 'buffer' | 'error' | 'boxed';
 
-/** Stands for an error in a copy that is only measured or encoded. Creating a real error would double the time. */
-export class ErrorParts {
-  readonly name: string;
-  readonly message: string;
-  stack: unknown;
-
-  constructor(name: string, message: string) {
-    this.name = name;
-    this.message = message;
-  }
-}
-
 const prototypes: ReadonlyMap<object, BuiltIn> = new Map<object, BuiltIn>([
   [Map.prototype, 'map'],
   [Set.prototype, 'set'],
@@ -23,7 +11,6 @@ const prototypes: ReadonlyMap<object, BuiltIn> = new Map<object, BuiltIn>([
   [RegExp.prototype, 'regexp'],
   [ArrayBuffer.prototype, 'buffer'],
   [Error.prototype, 'error'],
-  [ErrorParts.prototype, 'error'],
 ]);
 
 /**

@@ -11,16 +11,7 @@ import {
   newObject,
   type Plain,
 } from './build.ts';
-import {
-  type BuiltIn,
-  builtInOf,
-  ErrorParts,
-  fieldsOf,
-  hasSymbolData,
-  isEnumerable,
-  lostClassName,
-  viewKindOf,
-} from './class.ts';
+import { type BuiltIn, builtInOf, fieldsOf, hasSymbolData, isEnumerable, lostClassName, viewKindOf } from './class.ts';
 import { buildInstance, type Classes, type NamedClass } from './classes.ts';
 import { describeHiddenData } from './hidden.ts';
 import { instanceBytes } from './instance-size.ts';
@@ -312,15 +303,10 @@ class CopyPass {
     const mutablePartsBefore = this.#freezer.mutableParts;
     const fields = fieldsOf(value);
     const [name, message] = [this.#copyText(String(value.name)), this.#copyText(String(value.message))];
-    const error = this.#options.isTemporary
-      ? new ErrorParts(name, message)
-      : newError(name, message, fields.length > 0);
-    this.#register(error);
+    const error = this.#register(newError(name, message, fields.length > 0));
     // The tag, the flag for the cause, and the number of fields.
     this.#count(2 + (fields.length > 0 ? varintBytes(fields.length) : 0), heap.error);
-    const stack = this.copy(value.stack, depth + 1);
-    if (error instanceof ErrorParts) error.stack = stack;
-    else defineProperty(error, 'stack', stack, false);
+    defineProperty(error, 'stack', this.copy(value.stack, depth + 1), false);
     if ('cause' in value) defineProperty(error, 'cause', this.#copyPart(value.cause, '.cause', depth), false);
     for (const field of fields) {
       // The flag that tells whether the field is enumerable.

@@ -33,13 +33,14 @@ test('an aged pool of the released version upgrades under traffic without losing
 
 const noOverflow = ['this.#overflow ??= new Overflow()', ''] as const;
 const noVoucher = ['change, receiver.voucher)', 'change)'] as const;
-const anySurplus = ['isClearlyMore(status.keys, expectedKeyCount)', 'status.keys > store.entries.size'] as const;
+const anySurplus = ['isClearlyMore(peerKeys, expectedKeys + surplus)', 'peerKeys > expectedKeys'] as const;
+const noTransit = ['countLastingKeys() + updatesInTransit', 'countLastingKeys()'] as const;
 const allKeys = ['entries.countLasting(minRemainingTtlMs)', 'entries.size'] as const;
 
 for (const [bug, story, fault, ...changes] of [
   ['a joining node drops tombstones', 'joinBeyondHistory', /lacks .* when it is ready/, noOverflow],
   ['a node that is alone drops tombstones', 'handOverBeyondHistory', /lacks/, noOverflow],
-  ['one key more is worth a state', 'deploy', /full states/, anySurplus, allKeys],
+  ['one key more is worth a state', 'deploy', /full states/, anySurplus, noTransit, allKeys],
   [
     'a complete peer is always worth a state',
     'joinLater',
@@ -63,7 +64,7 @@ test('a node that forgets its tombstones never takes an outdated value, on any n
 });
 
 for (const [bug, ...changes] of [
-  ['updates that the sender has not seen are ignored', ['this.#hashes.add(hashOf(change))', '']],
+  ['updates that the sender has not seen are ignored', ['this.#note(change)', '']],
   ['updates that have left the history are ignored', ['stamp > unseen.unknownUpTo', 'true']],
   ['the overflow raises no floors', ['this.#foldIntoFloor(hash, stamp);', '']],
 ] as const)
