@@ -69,6 +69,11 @@ function usedBytes() {
   return heapUsed + arrayBuffers;
 }
 
+function microsSince(before) {
+  const { user, system } = process.cpuUsage(before);
+  return user + system;
+}
+
 async function microsPerCall(count, call) {
   // Let the previous library finish its deferred work.
   await setImmediate();
@@ -78,8 +83,10 @@ async function microsPerCall(count, call) {
       const result = call(i);
       if (result instanceof Promise) await result;
     }
-    const { user, system } = process.cpuUsage(before);
-    if (user + system >= roundMicros) return (user + system) / calls;
+    if (microsSince(before) < roundMicros) continue;
+    // New values survive two collections before they are promoted. The next measurement must not pay for that.
+    for (let i = 0; i < 2; i++) globalThis.gc({ type: 'minor' });
+    return microsSince(before) / calls;
   }
 }
 

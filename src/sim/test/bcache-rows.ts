@@ -41,7 +41,7 @@ export interface RowsOptions {
   readonly released?: typeof createCache;
   /** By default, the seed chooses one of the conditional stores. */
   readonly store?: StoreKind;
-  /** If given, the only fault is that a node deletes this many other keys in one call. */
+  /** If given, there is no store, and a node deletes this many other keys in one call. */
   readonly burstSize?: number;
 }
 
@@ -109,7 +109,7 @@ export class Rows {
       fault === 'mixed'
         ? ['slow', 'clocks', pool.pick(['restarts', 'kills']), pool.pick(['errors', 'outage', 'partition'])]
         : [fault];
-    this.#store = fault === 'no-store' ? 'none' : (options.store ?? pool.pick(['conditional', 'redis']));
+    this.#store = this.#has('no-store', 'burst') ? 'none' : (options.store ?? pool.pick(['conditional', 'redis']));
     this.#isCountExact = !this.#has('no-store', 'eviction', 'plain-peers');
     const limits = pool.pick([{ maxKeys: 6 }, { maxBytes: 800 }, { maxKeys: 1_000 }, { maxKeys: 1_000 }]);
     const mode = pool.pick(['replicate', 'replicate', 'invalidate']);
@@ -136,6 +136,7 @@ export class Rows {
       calls.push(this.#act(pool.pick(this.#nodes), (time.nowMs - startMs) / this.#activeMs));
     await Promise.all(calls);
     for (const { machine } of this.#nodes) Object.assign(machine, { worstDelayMs: 3, hasErrors: false });
+    if (this.#has('burst')) await this.#burst();
     if (this.#has('pages')) await this.#writePages();
     if (this.#has('eviction')) await this.#evict();
     await time.sleep(this.#has('kills', 'outage', 'narrow-link') ? 35_000 : 12_000);
@@ -272,9 +273,6 @@ export class Rows {
       for (const { machine } of victims) machine.outage = outage;
       await outage.end;
       for (const { machine } of victims) machine.outage = undefined;
-    } else if (this.#has('burst')) {
-      const others = Array.from({ length: this.#options.burstSize! }, (_, i) => `other:${i}`);
-      pool.pick(this.#nodes).cache.deleteMany(others);
     } else if (this.#has('narrow-link')) {
       const { machine, cache } = pool.pick(this.#nodes);
       machine.bytesPerMs = (pageCount * storedPageBytes) / pool.pick([1_200, 2_500]);
@@ -283,6 +281,16 @@ export class Rows {
         await pool.time.sleep(5_000);
       }
     }
+  }
+
+  /** Deletes many other keys while a peer's writes are on their way. */
+  async #burst(): Promise<void> {
+    const { time } = this.#pool;
+    const [writer, deleter] = this.#nodes as [PoolNode, PoolNode];
+    await time.sleep(1_000);
+    for (const key of keys) if (this.#pool.below(2) === 0) await this.#change(writer, key, 'set');
+    await time.sleep(1);
+    deleter.cache.deleteMany(Array.from({ length: this.#options.burstSize! }, (_, i) => `other:${i}`));
   }
 
   /** Writes pages that expire soon, overwrites them and deletes them. Redis must receive each value only once. */
