@@ -63,9 +63,10 @@ async function benchGet() {
   const value = (i) => ({ id: i, name: `name ${i}` });
   const lru = new LRUCache({ max: count, ttl });
   const map = new Map();
-  const cache = await createCache({ maxKeys: count, ttl });
+  // The other caches share their objects too.
+  const cache = await createCache({ maxKeys: count, ttl, copy: 'freeze' });
   const policies = await Promise.all(
-    ['s3fifo', 'w-tinylfu'].map((eviction) => createCache({ maxKeys: count, ttl, eviction })),
+    ['s3fifo', 'w-tinylfu'].map((eviction) => createCache({ maxKeys: count, ttl, eviction, copy: 'freeze' })),
   );
   names.forEach((key, i) => {
     lru.set(key, value(i));
@@ -85,7 +86,7 @@ async function benchGet() {
 }
 
 async function benchFill() {
-  const cache = await createCache({ maxKeys: 1000, ttl });
+  const cache = await createCache({ maxKeys: 1000, ttl, copy: 'freeze' });
   const bento = new BentoCache({
     default: 'memory',
     stores: { memory: bentostore().useL1Layer(memoryDriver({ maxItems: 1000 })) },

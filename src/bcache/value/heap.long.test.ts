@@ -5,6 +5,8 @@ import { runInNewContext } from 'node:vm';
 import { SeededRandom } from '#base';
 import { onlyInFullRun } from '#testing';
 import { type Cache, createCache } from '../cache.ts';
+import { decodeValue } from './decode.ts';
+import { encodeValue } from './encode.ts';
 
 setFlagsFromString('--expose-gc');
 const collect = runInNewContext('gc') as () => void;
@@ -82,20 +84,15 @@ for (const [what, make] of Object.entries(values))
     assert.ok(used >= maxBytes / 3, `only ${used} bytes`);
   });
 
-test('short strings that repeat share their memory, and each keeps its text', async () => {
-  const cache = await createCache({ maxBytes: '64mb' });
-  caches.push(cache);
+test('received short strings that repeat share their memory, and each keeps its text', () => {
   // `Aa` and `BB` have the same hash.
   const words = ['shipped', 'United States', 'Aa', 'Home and kitchen', 'BB'];
   const expected = list(100_000, (_, index) => words[index % words.length]!);
+  const bytes = encodeValue(expected);
   const before = usedBytes();
-  for (let key = 0; key < 4; key++)
-    cache.set(
-      `${key}`,
-      expected.map((word) => Buffer.from(word).toString()),
-    );
+  const values = list(4, () => decodeValue(bytes).value);
   // Without sharing, a cell takes about 40 bytes.
   const bytesPerCell = (usedBytes() - before) / (4 * expected.length);
   assert.ok(bytesPerCell < 32, `${bytesPerCell} bytes for each cell`);
-  assert.deepEqual(cache.get('3'), expected);
+  assert.deepEqual(values[3], expected);
 });
