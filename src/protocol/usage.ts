@@ -21,6 +21,10 @@ export interface TokenUsage extends UsageCounts {
   /** Empty if the token has been removed. */
   readonly role: string;
   readonly prefix: string;
+  /** The Redis databases to which the token is confined. Empty if it has no `db=`. */
+  readonly databases: readonly number[];
+  /** The size of all entries in `databases`. */
+  readonly liveBytes: number;
   /** When the token was last used, as Unix time in milliseconds, or 0 if not since the node started. */
   readonly lastUsedMs: number;
 }

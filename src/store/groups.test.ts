@@ -46,6 +46,9 @@ for (const eviction of ['sieve', 's3fifo', 'fifo', 'none'] as const satisfies re
         [0, 1, 2].reduce((sum, group) => sum + one.countOf(group).expiringEntries, 0),
         expiringEntries,
       );
+      const sizes = [0, 1, 2].map((group) =>
+        one.scanFrom(0, 10_000, group).entries.reduce((sum, { key }) => sum + one.sizeOf(key), 0),
+      );
       const copy = new Store({ ...options, seed: at });
       const restorer = copy.restore();
       for (const chunk of one.snapshot().chunks()) restorer.write(chunk);
@@ -54,6 +57,18 @@ for (const eviction of ['sieve', 's3fifo', 'fifo', 'none'] as const satisfies re
         [0, 1, 2].map((group) => copy.countOf(group).entries),
         counts,
       );
+      for (const store of [one, copy])
+        assert.deepEqual(
+          [0, 1, 2].map((group) => store.bytesOf(group)),
+          sizes,
+        );
       stores = [other, copy];
     }
   });
+
+test('the size of a group follows keys that get longer in an exchange', () => {
+  const store = new Store({ groupOf });
+  store.set(Uint8Array.of(0), new Uint8Array(100), { revision: 1 });
+  store.exchange([0, 1], () => Uint8Array.of(1, 2, 3));
+  assert.deepEqual([store.bytesOf(0), store.bytesOf(1)], [0, store.liveBytes]);
+});

@@ -289,6 +289,11 @@ export class Store extends CollectionStore {
     deleteDuplicates(this.keyspace, onDamage);
   }
 
+  /** Returns the part of `liveBytes` that a key group uses. */
+  bytesOf(group: number): number {
+    return this.keyspace.groupBytes[group] ?? 0;
+  }
+
   /** Returns the entry counts of a key group. See `StoreOptions.groupOf`. */
   countOf(group: number): EntryCount {
     const { groupEntries, groupExpiring, groupTimedHashes } = this.keyspace;

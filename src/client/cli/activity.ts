@@ -64,6 +64,7 @@ const formatTime = (ms: number): string => new Date(ms).toISOString().replace(/\
 export function formatCallers({ tokens, callers }: Activity): string[] {
   const tokenRow = (token: TokenUsage): string[] => [
     ...[token.name, token.role || '-', token.prefix || '-'],
+    ...(token.databases.length > 0 ? [token.databases.join(), formatBytes(token.liveBytes)] : ['-', '-']),
     ...countCells(token),
     token.lastUsedMs === 0 ? 'unused' : formatTime(token.lastUsedMs),
   ];
@@ -74,7 +75,10 @@ export function formatCallers({ tokens, callers }: Activity): string[] {
     ...countCells(caller),
   ];
   return [
-    ...alignColumns([['token', 'role', 'prefix', ...countTitles, 'last used'], ...tokens.map(tokenRow)]),
+    ...alignColumns([
+      ['token', 'role', 'prefix', 'db', 'memory', ...countTitles, 'last used'],
+      ...tokens.map(tokenRow),
+    ]),
     '',
     ...alignColumns([
       ['address', 'token', 'protocol', ...countTitles],

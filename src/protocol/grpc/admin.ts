@@ -256,7 +256,11 @@ export function grpcRestored(result: RestoreResult): SnapshotRestoreResponse {
 
 export function grpcActivity({ tokens, callers, slowest }: Activity): ActivityResponse {
   const requests = slowest.map(({ error, ...request }) => ({ ...request, ...(error && { error }) }));
-  return create(ActivityResponseSchema, { tokens: [...tokens], callers: [...callers], slowest: requests });
+  return create(ActivityResponseSchema, {
+    tokens: tokens.map((token) => ({ ...token, databases: [...token.databases] })),
+    callers: [...callers],
+    slowest: requests,
+  });
 }
 
 export function fromGrpcActivity({ tokens, callers, slowest }: ActivityResponse): Activity {

@@ -78,12 +78,16 @@ export class RestBatch {
   count = 0;
   /** The error for each rejected command, keyed by its position in the request. */
   readonly rejections: Map<number, string> = new Map();
+  /** The error for a SELECT, if there is one. The commands behind it were meant for another database. */
+  selectRejection: string | undefined;
 
   /** Encodes a command or records its rejection. Yields so that other clients can be served. */
   *add(words: Words): Steps<void> {
     const rejection = rejectionMessageFor(words);
-    if (rejection !== undefined) this.rejections.set(this.count, rejection);
-    else {
+    if (rejection !== undefined) {
+      this.rejections.set(this.count, rejection);
+      if (toKeyword(words[0]) === 'select') this.selectRejection = rejection;
+    } else {
       this.text += `*${words.length}\r\n`;
       for (let at = 0; at < words.length; at += stepWords) {
         if (at > 0) yield;

@@ -33,6 +33,8 @@ export interface NodeStats {
   /** Undefined without certificate files. */
   readonly certificates?: readonly Expiry[] | undefined;
   readonly store: StoreStats;
+  /** Returns the size of a Redis database's entries. Undefined on a node that does not support `db=`. */
+  readonly bytesOf?: (database: number) => number;
   /** The bytes that the eviction policy never frees. Default 0. */
   readonly unevictableBytes?: number;
   /** The Raft IDs of the members that gossip does not report as alive. Default none. */

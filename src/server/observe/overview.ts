@@ -141,7 +141,7 @@ export function buildOverview(source: OverviewSource): Overview {
       sumSeconds: raft?.stats.commitLatency.sumSeconds ?? 0,
     },
     slowest: requests.slow.slowest(),
-    tokens: requests.usage.tokens(stats.grants ?? []),
+    tokens: requests.usage.tokens(stats.grants ?? [], stats.bytesOf),
     // A caller without counted requests has only opened the web UI.
     callers: requests.usage
       .callers()

@@ -51,6 +51,7 @@ export function reportOf(replica: Replica, { log, rpcAddr, serf }: LocalNode): N
     nameOf,
     serf: () => serf.stats(),
     store: stateMachine.store.stats(),
+    bytesOf: (database) => stateMachine.store.bytesOf(database),
     unevictableBytes: canBeFull(stateMachine.eviction) ? stateMachine.store.keptBytes() : 0,
     failedMembers: () => {
       const alive = replica.membership.observeGossip().filter((member) => member.status === 'alive');

@@ -72,12 +72,22 @@ export class UsageTable {
   }
 
   /** Returns the usage of these tokens and of any that were removed, the busiest first. */
-  tokens(grants: readonly Grant[]): TokenUsage[] {
+  tokens(grants: readonly Grant[], bytesOf: (database: number) => number = () => 0): TokenUsage[] {
     this.collect();
     const grantsByName = new Map(grants.map((grant) => [grant.name, grant]));
     return Array.from(new Set([...grantsByName.keys(), ...this.#tokens.keys()]), (name) => {
-      const { role = '', scope } = grantsByName.get(name) ?? {};
-      return { name, role, prefix: scope?.prefix ?? '', lastUsedMs: 0, ...noUsage(), ...this.#tokens.get(name) };
+      const { role = '', scope, databases = [] } = grantsByName.get(name) ?? {};
+      const liveBytes = [...databases].reduce((sum, database) => sum + bytesOf(database), 0);
+      return {
+        name,
+        role,
+        prefix: scope?.prefix ?? '',
+        databases,
+        liveBytes,
+        lastUsedMs: 0,
+        ...noUsage(),
+        ...this.#tokens.get(name),
+      };
     }).sort(byRequests);
   }
 

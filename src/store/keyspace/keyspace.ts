@@ -92,6 +92,8 @@ export class Keyspace {
   /** The number of entries in each group. `groupExpiring` counts only those with an expiry time. */
   readonly groupEntries: Int32Array = new Int32Array(GROUPS);
   readonly groupExpiring: Int32Array = new Int32Array(GROUPS);
+  /** The part of `liveBytes` that each group uses. */
+  readonly groupBytes: Float64Array = new Float64Array(GROUPS);
   /** The number of hashes with expiring fields in each group. */
   readonly groupTimedHashes: Int32Array = new Int32Array(GROUPS);
   /** Called for each entry that expires or is evicted, before its removal. `findOrExpire` does not call it. */
@@ -247,6 +249,7 @@ export class Keyspace {
     if (collectionTypeOf(flags) !== undefined) this.collectionCount++;
     const size = key.length + logicalBytes(flags, value, 0, value.length) + ENTRY_OVERHEAD_BYTES;
     this.#adjustLiveBytes(size);
+    this.groupBytes[group]! += size;
     if (expiresAtMs !== 0) this.expiringBytes += size;
     this.eviction.onResize(id, size);
     this.compactor.addDebt(length);
@@ -381,6 +384,7 @@ export class Keyspace {
       Number(collectionTypeOf(flags) !== undefined) - Number(collectionTypeOf(oldFlags) !== undefined);
     const growth = key.length + logicalBytes(flags, value, 0, valueBytes) + ENTRY_OVERHEAD_BYTES - oldSize;
     this.#adjustLiveBytes(growth);
+    if (growth !== 0) this.groupBytes[this.local.groupOf(key, 0, key.length)]! += growth;
     this.eviction.onResize(id, growth);
     this.#afterRewrite(id, hadExpiry, oldSize, oldSize + growth);
   }
@@ -391,10 +395,11 @@ export class Keyspace {
     return this.local.groupOf(bytes, this.record.keyAt, this.record.keyBytes);
   }
 
-  /** Increments or decrements the counters for an entry's group. */
-  adjustGroupCounts(id: number, change: 1 | -1): void {
+  /** Increments or decrements the counters for the group of an entry with this size. */
+  adjustGroupCounts(id: number, change: 1 | -1, size: number): void {
     const group = this.groupOf(id);
     this.groupEntries[group]! += change;
+    this.groupBytes[group]! += change * size;
     if ((this.entries.bits(id) & Bit.expires) !== 0) this.groupExpiring[group]! += change;
     if (hasFieldExpiry(this.record.flags)) this.groupTimedHashes[group]! += change;
   }
@@ -406,7 +411,7 @@ export class Keyspace {
     const { flags } = this.record;
     if (hasTrees(flags)) this.collections.free(id);
     if (collectionTypeOf(flags) !== undefined) this.collectionCount--;
-    this.adjustGroupCounts(id, -1);
+    this.adjustGroupCounts(id, -1, size);
     const segment = this.entries.segment(id);
     const offset = this.entries.offset(id);
     const length = this.record.end - offset;

@@ -193,9 +193,11 @@ function rename(keyspace: Keyspace, id: number, key: Uint8Array, revision: numbe
   // The lookup tables and group counts depend on the key, so take the entry out of them while the key changes.
   keyspace.table.remove(oldHash, id);
   keyspace.index?.remove(oldHash, keyspace.sharedId(id), keyspace.entries.offset(id));
-  keyspace.adjustGroupCounts(id, -1);
+  // `replace` adds any change in size to the new group.
+  const oldSize = keyspace.sizeOf(id);
+  keyspace.adjustGroupCounts(id, -1, oldSize);
   keyspace.replace(id, hash, key, value, revision, expiresAtMs, flags, patchOffset);
-  keyspace.adjustGroupCounts(id, 1);
+  keyspace.adjustGroupCounts(id, 1, oldSize);
   keyspace.table.add(hash, id);
   keyspace.index?.add(hash, keyspace.sharedId(id), keyspace.entries.offset(id), revision, expiresAtMs);
 }

@@ -33,7 +33,7 @@ export class RespWire {
   }
 
   /** Sends commands in one write, and returns their replies. */
-  async pipeline(commands: readonly (readonly string[])[]): Promise<string[]> {
+  async pipeline(commands: readonly (readonly (string | Buffer)[])[]): Promise<string[]> {
     this.#socket.write(Buffer.concat(commands.map(encoded)));
     const replies: string[] = [];
     while (replies.length < commands.length) replies.push(await this.next());
@@ -66,7 +66,7 @@ export class RespWire {
   }
 }
 
-function encoded(args: readonly (string | Buffer)[]): Buffer {
+export function encoded(args: readonly (string | Buffer)[]): Buffer {
   const parts = args.flatMap((arg) => [`$${Buffer.byteLength(arg)}\r\n`, arg, '\r\n']);
   return Buffer.concat([`*${args.length}\r\n`, ...parts].map((part) => Buffer.from(part)));
 }

@@ -39,6 +39,11 @@ test('an invalid line grants nothing, and its error names the line and the cause
     [`name=shop role=write prefix= ${shop}`, /empty prefix/],
     [`name=shop role=write prefix=shop:* ${shop}`, /wildcard/],
     [`name=shop role=admin prefix=a ${shop}`, /limits an administrator/],
+    [`name=shop role=admin db=3 ${shop}`, /db= together with role=admin/],
+    [`name=shop role=write prefix=a db=3 ${shop}`, /db= together with/],
+    ...['0', '16', '3,3', '', '3-4', '3,'].map(
+      (list) => [`name=shop role=write db=${list} ${shop}`, /from 1 to 15/] as const,
+    ),
     [`${shop} name=shop role=write`, /does not end with a token/],
     ['name=shop,role=write,prefix=shop:', /does not end with a token/],
     [`name=${shop} role=write ${shop}`, /its token as the name/],
@@ -56,6 +61,24 @@ test('two tokens share a name only if they allow the same', () => {
   const first = `name=shop role=write prefix=a ${shop}`;
   assert.equal(readTokenFile(fileWith(admin, first, `name=shop role=write prefix=a ${other}`)).error, undefined);
   assert.match(readTokenFile(fileWith(admin, first, `name=shop role=write ${other}`)).error!.message, /line 3 repeats/);
+});
+
+test('two tokens have the same databases in the same order, or none in common', () => {
+  const errorWith = (list: string) =>
+    readTokenFile(fileWith(admin, `name=shop role=write db=3,4 ${shop}`, `name=b role=read db=${list} ${other}`)).error;
+  for (const list of ['3,4', '15,1']) assert.equal(errorWith(list), undefined);
+  for (const list of ['4,3', '3', '4,5'])
+    assert.match(errorWith(list)!.message, /line 3 shares a database with line 2/);
+});
+
+test('an invalid file revokes a token whose line gains or changes db=', () => {
+  for (const before of ['', 'db=3']) {
+    const file = fileWith(admin, `name=shop role=write ${before} ${shop}`);
+    const tokens = new Tokens(file);
+    writeFileSync(file, `${admin}\nname=shop role=write db=4 ${shop}\nbroken`);
+    assert.ok(tokens.reload() instanceof TypeError);
+    assert.throws(() => tokens.check(`Bearer ${shop}`, 'read', true, true), { code: 'unauthenticated' });
+  }
 });
 
 test("only an administrator's token authenticates a peer", () => {

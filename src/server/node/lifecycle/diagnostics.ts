@@ -82,7 +82,7 @@ export class NodeDiagnostics implements Diagnostics {
   async activity(): Promise<Activity> {
     await this.#node.apiServer().collect();
     const { metrics, security } = this.#nodeContext;
-    const tokens = metrics.usage.tokens(security.tokens?.grants ?? []);
+    const tokens = metrics.usage.tokens(security.tokens?.grants ?? [], this.#node.report().bytesOf);
     return { tokens, callers: metrics.usage.callers(), slowest: metrics.slow.slowest() };
   }
 

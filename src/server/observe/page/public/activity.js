@@ -48,8 +48,17 @@ export function showCallers({ callers, tokens }) {
     .filter(({ role }) => role !== '')
     .map((token) => {
       const lastUse = token.lastUsedMs === 0 ? 'unused' : `${ageOf(token.lastUsedMs)} ago`;
-      return [token.name, token.role, token.prefix, ...countCells(token), lastUse];
+      const memory = token.databases.length > 0 ? bytes(token.liveBytes) : '';
+      return [token.name, token.role, token.prefix, token.databases.join(), memory, ...countCells(token), lastUse];
     });
-  const tokenColumns = { Token: '', Role: '', Prefix: 'code', ...countColumns, 'Last used': 'number' };
+  const tokenColumns = {
+    Token: '',
+    Role: '',
+    Prefix: 'code',
+    Databases: '',
+    Memory: 'number',
+    ...countColumns,
+    'Last used': 'number',
+  };
   update(byId('tokens'), tokenRows, () => (tokenRows.length > 0 ? [table(tokenColumns, tokenRows)] : []));
 }
