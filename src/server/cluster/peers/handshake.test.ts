@@ -69,7 +69,7 @@ test('a refusal contains the gossip port after the proof, and then the name, whe
   const answer = respondToHello(hello, { id: 6, cluster: undefined });
   const bare = splitHandshake(encodeHelloResponse(encodeResponseFields(answer), new Uint8Array()), 0)!.body;
   const text = Buffer.from('this node has not joined a cluster yet');
-  const fields = Buffer.concat([Buffer.from(`0500000f${'0000000000000000'}26`, 'hex'), text, Buffer.from('00', 'hex')]);
+  const fields = Buffer.concat([Buffer.from(`05000010${'0000000000000000'}26`, 'hex'), text, Buffer.from('00', 'hex')]);
   assert.equal(Buffer.from(bare).toString('hex'), `${fields.toString('hex')}00`);
   const tell = (name: string): Uint8Array =>
     splitHandshake(encodeHelloResponse(fields, new Uint8Array(), { port: 9_000, name }), 0)!.body;

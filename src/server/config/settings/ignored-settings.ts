@@ -1,13 +1,10 @@
 /** Finds settings that were meant to keep or protect data, but have no effect. */
 import { isLoopback, parseAddress } from '#base';
-import { type EffectiveSetting, effectiveNamed } from './effective.ts';
-import { defaultDataDir } from './table.ts';
+import { type EffectiveSetting, effectiveNamed, textOf } from './effective.ts';
 import { booleanOf } from './values.ts';
 
 /** Variables that hold a password for `dcache-client`, `dcache run` or other servers, but not for this one. */
 const passwordVariables = ['DCACHE_TOKEN', 'DCACHE_SECRET', 'DCACHE_PASSWORD'];
-
-const textOf = ({ written = '' }: EffectiveSetting): string => String(written).trim();
 
 /**
  * Throws a `TypeError` if the data would not be stored where the user has asked for it. This applies to `dcache run`
@@ -52,16 +49,4 @@ export function checkPassword(
     );
   if (!variables['DCACHE_TOKEN']) return undefined;
   return 'DCACHE_TOKEN applies only to dcache-client, so this server requires no token; to require one, use --auth-token-file';
-}
-
-/** Returns a warning if the log is in memory by default, although `--fsync` or the image's volume suggests a disk. */
-export function unusedDiskWarning(effective: readonly EffectiveSetting[]): string | undefined {
-  const find = (name: string): EffectiveSetting => effectiveNamed(effective, name);
-  const [inMemory, fsync, dataDir] = [find('in-memory'), find('fsync'), textOf(find('data-dir'))];
-  if (inMemory.source !== 'default' || inMemory.written === 'false' || textOf(find('engine'))) return undefined;
-  const isInImage = dataDir !== '' && dataDir !== defaultDataDir;
-  if (fsync.source === 'default' && !isInImage) return undefined;
-  const subject =
-    fsync.source === 'default' ? `the volume ${dataDir} is not used` : `--fsync ${fsync.written} has no effect`;
-  return `${subject}: the log is kept in memory, and all data is lost when all nodes stop; use --data-dir${isInImage ? ` ${dataDir}` : ''} to keep it on disk, or --in-memory to confirm this`;
 }
