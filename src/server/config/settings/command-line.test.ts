@@ -118,7 +118,8 @@ test('an invalid value is an error that names the flag, the value and what is al
 
 test('the help contains every setting with its default, and explains the environment variables with an example', () => {
   const { text } = printed(() => parse('--help'));
-  const flat = text.replace(/\s+/g, ' ');
+  assert.match(text.split('\n').slice(0, 8).join('\n'), /^Example: .*\n {2}dcache --id node1/m);
+  const flat = text.slice(text.indexOf('Options:')).replace(/\s+/g, ' ');
   for (const { name, byDefault } of settings) {
     const about = new RegExp(`--${name} .*?\\(default (.*?)\\)`).exec(flat);
     assert.ok(about, `--${name} is in the help with a default`);
