@@ -44,7 +44,7 @@ export function installPacked(name, files, packages, base) {
 }
 
 /** Packs dcache for a folder. Returns the path of the tarball. */
-function pack(folder) {
+export function pack(folder) {
   const { PACKED_WORKSPACE: shared } = process.env;
   if (shared !== undefined) return tarballIn(shared);
   const copy = mkdtempSync(join(tmpdir(), 'dcache-workspace-'));

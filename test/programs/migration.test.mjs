@@ -123,7 +123,7 @@ test('an application moves from Redis to a cluster, and loses no job and no sess
   // 2. Start the cluster
   for (const [at, { redis: port, rpc, serf }] of nodes.entries()) {
     const place = ['--id', `node${at}`, '--rpc-port', rpc, '--serf-addr', serf, '--bootstrap-expect', '3', '--http'];
-    const flags = documented(/^--redis-port /).map((flag) => (flag === '6379' ? port : flag));
+    const flags = ['--redis-port', port, '--eviction', 'none', '--max-bytes', '1gb'];
     start(process.execPath, [BIN, ...flags, ...place, '--join', nodes.map((one) => one.serf).join()]);
   }
   for (const { rpc } of nodes)

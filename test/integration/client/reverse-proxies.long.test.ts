@@ -11,7 +11,10 @@ import { type Certificate, eventually, freePort, TestCa, temporaryDirectory } fr
 import { Cluster, Node, ofCluster } from '../support/harness.ts';
 
 const directory = temporaryDirectory('dcache-reverse-proxies-');
+const token = 'the-token-behind-the-proxy-1';
 let node: Node;
+/** A node that requires TLS and a token. */
+let secureNode: Node;
 let ca: TestCa;
 let certificate: Certificate;
 
@@ -19,11 +22,13 @@ before(async () => {
   ca = new TestCa(directory, 'ca');
   certificate = ca.issue('proxy');
   node = (await Node.create('node1')).start('--bootstrap');
+  const tls = ['--server-tls-cert-file', certificate.cert, '--server-tls-key-file', certificate.key];
+  secureNode = (await Node.create('proxy', [...tls, '--auth-token-file', file('tokens', token)])).start('--standalone');
   await using client = new Client({ address: `127.0.0.1:${node.rpcPort}` });
   await eventually('the node serves', async () => (await client.set('first', 'x')) > 0);
 });
 
-after(() => node?.kill());
+after(() => Promise.all([node?.kill(), secureNode?.kill()]));
 
 function file(name: string, text: string): string {
   writeFileSync(join(directory, name), text);
@@ -31,8 +36,8 @@ function file(name: string, text: string): string {
 }
 
 /** The arguments of each proxy. All allow few streams, and nginx replaces its connections after 50 requests. */
-const proxies: Record<string, (plain: number, secure: number, ports: number[]) => string[]> = {
-  nginx: (plain, secure, ports) => {
+const proxies: Record<string, (plain: number, secure: number, ports: number[], usesTls: boolean) => string[]> = {
+  nginx: (plain, secure, ports, usesTls) => {
     const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
     const config = `daemon off; master_process off; pid nginx.pid; events {}
       http { access_log off; ${paths.join(' ')}
@@ -42,16 +47,18 @@ const proxies: Record<string, (plain: number, secure: number, ports: number[]) =
           listen 127.0.0.1:${plain} http2; listen 127.0.0.1:${secure} ssl http2;
           ssl_certificate ${certificate.cert}; ssl_certificate_key ${certificate.key};
           keepalive_requests 50; http2_max_concurrent_streams 8; client_max_body_size 0;
-          location / { grpc_pass nodes; }
+          grpc_ssl_verify on; grpc_ssl_trusted_certificate ${ca.cert}; grpc_ssl_name localhost;
+          location / { grpc_pass ${usesTls ? 'grpcs' : 'grpc'}://nodes; }
         }
       }`;
     return ['-p', directory, '-e', 'stderr', '-c', file('nginx.conf', config)];
   },
-  nghttpx: (plain, secure, ports) => [
+  nghttpx: (plain, secure, ports, usesTls) => [
     `--conf=${file('nghttpx.conf', '')}`,
     `--frontend=127.0.0.1,${plain};no-tls`,
     `--frontend=127.0.0.1,${secure}`,
-    ...ports.map((port) => `--backend=127.0.0.1,${port};;proto=h2`),
+    ...ports.map((port) => `--backend=127.0.0.1,${port};;proto=h2${usesTls ? ';tls;sni=localhost' : ''}`),
+    `--cacert=${ca.cert}`,
     '--single-process',
     '--no-ocsp',
     '--log-level=ERROR',
@@ -63,14 +70,16 @@ const proxies: Record<string, (plain: number, secure: number, ports: number[]) =
     certificate.key,
     certificate.cert,
   ],
-  haproxy: (plain, secure, ports) => {
+  haproxy: (plain, secure, ports, usesTls) => {
     const pem = file('haproxy.pem', readFileSync(certificate.cert, 'utf8') + readFileSync(certificate.key, 'utf8'));
     const config = [
       'global\n maxconn 100\n tune.h2.max-concurrent-streams 8',
       'defaults\n mode http\n timeout connect 10s\n timeout client 1m\n timeout server 1m',
       `listen cache\n bind 127.0.0.1:${plain} proto h2\n bind 127.0.0.1:${secure} ssl crt ${pem} alpn h2`,
       ' balance roundrobin\n timeout connect 1s\n option redispatch 1',
-      ...ports.map((port) => ` server node${port} 127.0.0.1:${port} proto h2\n`),
+      ...ports.map(
+        (port) => ` server node${port} 127.0.0.1:${port} ${usesTls ? `ssl ca-file ${ca.cert} alpn` : 'proto'} h2\n`,
+      ),
     ];
     return ['-db', '-f', file('haproxy.cfg', config.join('\n'))];
   },
@@ -85,7 +94,9 @@ async function startProxy(
 ): Promise<[plain: number, secure: number]> {
   const [plain, secure] = [await freePort(), await freePort()];
   const ports = nodes.map(({ rpcPort }) => rpcPort);
-  const proxy = spawn(program, proxies[program]!(plain, secure, ports), { stdio: ['ignore', 'ignore', 'inherit'] });
+  const proxy = spawn(program, proxies[program]!(plain, secure, ports, nodes[0] === secureNode), {
+    stdio: ['ignore', 'ignore', 'inherit'],
+  });
   const exited = once(proxy, 'exit');
   t.after(() => proxy.kill('SIGKILL') && exited);
   return [plain, secure];
@@ -94,9 +105,15 @@ async function startProxy(
 for (const program of Object.keys(proxies)) {
   const skip = missing(program);
   test(`all kinds of calls work through ${program}, and each write is applied once`, { skip }, async (t) => {
-    const [plain, secure] = await startProxy(t, program, [node]);
     for (const tls of [undefined, { ca: readFileSync(ca.cert) }]) {
-      const options = { address: `127.0.0.1:${tls ? secure : plain}`, tls, discover: false, timeoutMs: 60_000 };
+      const [plain, secure] = await startProxy(t, program, [tls ? secureNode : node]);
+      const options = {
+        address: `127.0.0.1:${tls ? secure : plain}`,
+        tls,
+        token: tls && token,
+        discover: false,
+        timeoutMs: 60_000,
+      };
       const prefix = `${program}:${tls ? 'secure' : 'plain'}:`;
       await using client = new Client(options);
       await eventually('the proxy serves', async () => (await client.servers()).length > 0);

@@ -264,6 +264,7 @@ test('systemd accepts the unit file', {
   // dcache is not installed on this machine, so the unit starts another program. The rest is unchanged.
   const unit = read('deploy/systemd/dcache.service').replace('=/usr/local/bin/dcache', '=/bin/true');
   writeFileSync(join(folder, 'dcache.service'), unit);
+  cpSync(join(root, 'deploy/systemd/tls.conf'), join(folder, 'dcache.service.d/tls.conf'));
   const { status, stderr } = spawnSync('systemd-analyze', ['verify', join(folder, 'dcache.service')], {
     encoding: 'utf8',
   });
@@ -275,6 +276,7 @@ test('dcache accepts the command line and the configuration file of the systemd 
   const start = /^ExecStart=(.*)$/m.exec(unit)![1]!;
   checkFlags(start, new Set([...serverFlags, '--conf']), 'the unit');
   assert.ok(Number(/^TimeoutStopSec=(\d+)$/m.exec(unit)![1]) > 15, 'longer than a node may take to stop');
+  assert.match(unit, /^After=.*\btime-sync\.target\b/m);
   assert.match(unit, /^User=dcache$|^DynamicUser=yes$/m);
   const state = /^StateDirectory=(.*)$/m.exec(unit)![1]!;
   assert.match(unit, new RegExp(`--data-dir /var/lib/${state}\\b`));

@@ -202,15 +202,16 @@ test('every node and the client report a member that could not restart', { skip 
 });
 
 test("the manual's certificates pass strict verification, and its tokens fit into a URL", { skip }, async () => {
-  const manual = readFileSync(new URL('../../../docs/security.md', import.meta.url), 'utf8');
+  const manual = readFileSync(new URL('../../../docs/cluster.md', import.meta.url), 'utf8');
+  const [secrets, nodes] = [...manual.matchAll(/```sh\n([^`]*)```/g)].map(([, code]) => code!);
   const verify = ['sslserver', 'sslclient'].map(
-    (purpose) => `openssl verify -x509_strict -purpose ${purpose} -CAfile nodes-ca.pem node1.pem`,
+    (purpose) => `openssl verify -x509_strict -purpose ${purpose} -CAfile ca.pem node1/node.pem >&2`,
   );
-  const script = [/```\n(openssl req -x509[^`]*)```/.exec(manual)![1], ...verify].join('\n');
-  const { code, stderr } = await run('sh', ['-ec', script], { cwd: temporaryDirectory('dcache-manual-') });
+  const tarball = /dcache-[\d.]+tgz/.exec(manual)![0];
+  const script = [`touch ${tarball}; scp() { :; }`, secrets, nodes, ...verify, 'cat *.token'].join('\n');
+  const { code, stdout, stderr } = await run('bash', ['-ec', script], { cwd: temporaryDirectory('dcache-manual-') });
   assert.equal(code, 0, stderr);
-  const generate = /^\(umask 077; (.*) > tokens\)$/m.exec(manual)![1];
-  assert.match((await run('sh', ['-c', `for n in $(seq 20); do ${generate}; done`])).stdout, /^(\w{16,}\n){20}$/);
+  assert.match(stdout, /^(\w{16,}\n){3}$/);
 });
 
 test('with a CA for clients, a client without a certificate of that CA cannot connect', { skip }, async () => {

@@ -8,14 +8,23 @@ export function codeOf(page: string, heading: string, language: string): string 
   return text.split(`# ${heading}\n`)[1]!.split(`\`\`\`${language}\n`)[1]!.split('```')[0]!;
 }
 
+/** Adds the manual's lines for nodes with TLS to a recipe. */
+function withTls(program: 'haproxy' | 'nginx', recipe: string): string {
+  const lines = codeOf('http.md', 'Proxies and TLS', program);
+  if (program === 'haproxy') return recipe.replace('defaults\n', `defaults\n${lines}`);
+  return recipe.replace('server {\n', `server {\n${lines}`).replaceAll('http://dcache', 'https://dcache');
+}
+
 /** Writes a proxy's configuration to `directory`, and returns its arguments. `nodes` are three `host:port` addresses. */
 export function proxyArguments(
   program: 'haproxy' | 'nginx',
   directory: string,
   port: number,
   nodes: readonly string[],
+  usesTls = false,
 ): string[] {
-  const recipe = codeOf('http.md', 'Fail over with a proxy', program)
+  const plain = codeOf('http.md', 'Fail over with a proxy', program);
+  const recipe = (usesTls ? withTls(program, plain) : plain)
     .replace(':8080', `:${port}`)
     .replace(/node(\d):9200/g, (_, number) => nodes[number - 1]!);
   const file = join(directory, `${program}-recipe.conf`);
