@@ -13,6 +13,7 @@ export interface Connection {
 /** The second tier of a simulation. Above `maxBytes`, it evicts the least recently used keys, as `allkeys-lru` does. */
 export class SharedStore {
   maxBytes: number = Infinity;
+  /** The keys that a lack of room has removed. */
   readonly evictedKeys: Set<string> = new Set();
   readonly #time: EventTime;
   /** In the order of their last use. */
@@ -49,6 +50,11 @@ export class SharedStore {
       this.write(key, text, ttlMs);
       return true;
     };
+    const remove = (key: string): boolean => {
+      // A store that is too full for a deletion's record keeps what arrives last, which can leave a miss.
+      if (isFull()) this.evictedKeys.add(key);
+      return this.#entries.delete(key);
+    };
     const swap = (key: string, expected: string | undefined, text: string, ttlMs?: number) =>
       call(key, text.length, () => (this.read(key) === expected ? write(key, text, ttlMs) : this.read(key)));
     // The script of `tier/swap.ts`, which `tier/redis.long.test.ts` runs in Redis.
@@ -63,7 +69,7 @@ export class SharedStore {
     return {
       get: (key) => call(key, key.length, () => this.read(key)),
       set: (key, text, ttlMs) => call(key, text.length, () => write(key, text, ttlMs)),
-      delete: (key) => call(key, key.length, () => this.#entries.delete(key)),
+      delete: (key) => call(key, key.length, () => remove(key)),
       ...(kind === 'conditional' && { swap }),
       ...(kind === 'redis' && {
         getClient: async () => ({ eval: runScript }),
