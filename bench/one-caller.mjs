@@ -45,7 +45,7 @@ function drive(servers, request, forMs, isWhole = () => true) {
 async function print(head, rows) {
   console.log(`\n| ${head.join(' | ')} |\n|${'---|'.repeat(head.length)}`);
   for (const [name, ...cells] of rows) {
-    for (const cell of cells) await cell(warmUpMs);
+    for (const cell of cells.slice(1)) await cell(warmUpMs);
     const rounds = [];
     for (let round = 0; round < Number(options.rounds); round++) {
       const results = [];
