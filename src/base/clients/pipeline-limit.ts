@@ -1,7 +1,5 @@
 /** A connection never has more commands waiting or running than this. */
 const maxDepth = 256;
-/** A connection needs this many commands to count as pipelining, so it always gets them. */
-const minDepth = 2;
 /** Fewer commands on the whole node would make its batches inefficient. */
 const minTotal = 64;
 /** The total grows by one for this many finished commands, and so by a fixed factor in each round trip. */
@@ -20,15 +18,12 @@ export class PipelineLimit {
 
   /** The limit for one connection. */
   get depth(): number {
-    return Math.max(minDepth, Math.min(maxDepth, this.#total / this.#pipelineCount));
+    return Math.max(1, Math.min(maxDepth, Math.floor(this.#total / this.#pipelineCount)));
   }
 
-  /**
-   * Call when a connection has admitted all the commands that it can, with the number that it had at the last call and
-   * has now. Closed connections count too, because their writes still run.
-   */
-  noteDepth(before: number, now: number): void {
-    this.#pipelineCount += Number(now >= minDepth) - Number(before >= minDepth);
+  /** Call when a connection starts or stops pipelining. Closed connections count too, because their writes still run. */
+  notePipeline(isActive: boolean): void {
+    this.#pipelineCount += isActive ? 1 : -1;
   }
 
   /** Call when a client has given up on a backlog. */

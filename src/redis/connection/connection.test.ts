@@ -132,7 +132,7 @@ async function depthAfter(act: (client: HandSocket, node: HandNode) => Promise<u
   await turn(2);
   await node.commitAll();
   await node.connect().send(...increments(2));
-  return Math.floor(node.server.resources.pipelineLimit.depth);
+  return node.server.resources.pipelineLimit.depth;
 }
 
 test('a client that leaves a backlog after waiting for a second halves the pipelines, and its writes still run', async () => {
