@@ -15,7 +15,8 @@ const { values: options } = parseArgs({
 });
 const pathOf = (file) => fileURLToPath(new URL(file, import.meta.url));
 const roundMs = 500;
-const warmUpMs = 3_000;
+/** V8 optimizes the code that runs once in a turn only after thousands of turns. */
+const warmUpRequests = 6_000;
 
 /** Sends `request` to the first server after each reply. Resolves with the median latency, and the servers' CPU time. */
 function drive(servers, request, forMs, isWhole = () => true) {
@@ -36,7 +37,7 @@ function drive(servers, request, forMs, isWhole = () => true) {
       times.push(1_000 * (performance.now() - startMs));
       if (performance.now() < endMs) return send();
       socket.destroy();
-      resolve({ latency: median(times), cpu: (cpuUs() - cpuBeforeUs) / times.length });
+      resolve({ count: times.length, latency: median(times), cpu: (cpuUs() - cpuBeforeUs) / times.length });
     }),
   );
 }
@@ -45,7 +46,7 @@ function drive(servers, request, forMs, isWhole = () => true) {
 async function print(head, rows) {
   console.log(`\n| ${head.join(' | ')} |\n|${'---|'.repeat(head.length)}`);
   for (const [name, ...cells] of rows) {
-    for (const cell of cells.slice(1)) await cell(warmUpMs);
+    for (const cell of cells) for (let count = 0; count < warmUpRequests;) count += (await cell(roundMs)).count;
     const rounds = [];
     for (let round = 0; round < Number(options.rounds); round++) {
       const results = [];
@@ -104,11 +105,14 @@ async function compare(count) {
   await print(
     [count === 1 ? 'One server' : 'Three servers', 'Redis', ...places],
     Object.entries({ GET: get, SET: set, EVAL: script }).flatMap(([name, request]) =>
-      Object.keys(clusters).map((level) => [
-        `\`${name}\`, \`${level}\``,
-        onRedis(request),
-        ...places.map((_, at) => onNode(level, request, at)),
-      ]),
+      // Writes are the same at the levels `local` and `linearizable`.
+      Object.keys(clusters)
+        .slice(0, request === get ? 3 : 2)
+        .map((level) => [
+          `\`${name}\`, \`${level}\``,
+          onRedis(request),
+          ...places.map((_, at) => onNode(level, request, at)),
+        ]),
     ),
   );
 }
