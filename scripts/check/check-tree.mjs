@@ -39,7 +39,7 @@ const entries = {
   '#server/simulation': ['sim'],
   '#raft/testing': ['sim'],
   '#engine/address': ['server'],
-  '#grpc/client': ['client'],
+  '#grpc/client': ['client', 'sim'],
   '#client/simulation': ['sim'],
   '#protocol/commands': ['state', 'backup', 'redis', 'engine', 'server', 'embedded'],
   '#base/local-nodes': ['embedded', 'client'],
