@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { newProgram, normalizeArguments, parseArguments, parseCommandLine } from './command-line.ts';
-import { resolveSettings, toOptions } from './effective.ts';
+import { resolveSettings, toOptions, withStorageDefaults } from './effective.ts';
 import { resolveOptions } from './options.ts';
 import { settings } from './settings.ts';
 
 const parse = (line: string) =>
-  toOptions(resolveSettings([parseCommandLine(line === '' ? [] : line.split(' '), '1.2.3').flags]));
+  toOptions(
+    withStorageDefaults(resolveSettings([parseCommandLine(line === '' ? [] : line.split(' '), '1.2.3').flags])),
+  );
 
 /** Runs a function and returns what it prints. */
 function printed(run: () => unknown): { text: string; error: unknown } {

@@ -49,6 +49,19 @@ test('a data directory that the user names means a disk, unless in-memory is set
   assert.equal((await load(['--in-memory=false'])).inMemory, false);
 });
 
+test('the values of placeholders decide between memory and disk', async () => {
+  for (const [content, inMemory] of [
+    [`data-dir: \${DIR:-}`, true],
+    [`data-dir: \${DIR:-/d}`, false],
+    [`data-dir: /d\nengine: \${ENGINE:-}`, false],
+    [`data-dir: /d\nin-memory: \${IN_MEMORY:-true}`, true],
+    [`in-memory: \${IN_MEMORY:-false}`, false],
+  ] as const) {
+    const options = await load(conf('placeholders.yaml', content));
+    assert.deepEqual([options.inMemory, options.removeFailedAfterMs], [inMemory, inMemory ? 30_000 : 600_000], content);
+  }
+});
+
 test("the image's volume and --fsync do not turn on the disk, and a warning says so", async () => {
   const inImage = await load([], image);
   assert.equal(inImage.inMemory, true);
