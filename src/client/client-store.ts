@@ -16,8 +16,8 @@ const optionNames: Known<ClientStoreOptions> = { prefix: true };
 /** Number of values that `iterator` reads in one call. */
 const keysPerPage = 100;
 /**
- * Follows a value whose key arrived without its namespace, as with Keyv 5's `useKeyPrefix: false`. The store cannot read
- * that option, and `iterator` must return each key as it arrived. JSON parsers ignore this white space.
+ * Follows a JSON object whose key arrived without its namespace, as with Keyv 5's `useKeyPrefix: false`. The store cannot
+ * read that option, and `iterator` must return each key as it arrived. JSON parsers ignore this white space.
  */
 const addedNamespaceMark = '\t\r\t';
 
@@ -42,6 +42,8 @@ export class ClientStore {
   /** Every namespace that was ever assigned, which reveals whether several Keyv instances share this store. */
   readonly #namespaces = new Set<string | undefined>();
   #keyvInstanceCount = 0;
+  /** Whether a key has arrived without its namespace. `iterator` needs this for the values that have no mark. */
+  #addsNamespace = false;
 
   constructor(client: Client, options: ClientStoreOptions = {}) {
     checkKnown('new ClientStore', options, optionNames);
@@ -87,9 +89,7 @@ export class ClientStore {
    */
   async set(key: string, value: string, ttl?: number): Promise<void> {
     try {
-      await this.#client.set(this.#toStoredKey(key), this.#lacksNamespace(key) ? value + addedNamespaceMark : value, {
-        ttlMs: toTtlMs(ttl),
-      });
+      await this.#client.set(this.#toStoredKey(key), this.#withMark(key, value), { ttlMs: toTtlMs(ttl) });
     } catch (error) {
       if (!isTooLarge(error)) throw error;
       // The value is too large. Delete the old one, because a miss is better than a stale value.
@@ -111,7 +111,7 @@ export class ClientStore {
     for (;;) {
       // Read first, because a write whose condition fails would still add its value to the cluster's log.
       const entry = await this.#client.getEntry(storedKey, { level: 'linearizable' });
-      const text = toText(entry?.value);
+      const text = this.#withoutMark(toText(entry?.value));
       if (text !== expected) return text;
       const condition = entry === undefined ? { ifAbsent: true } : { ifRevision: entry.revision };
       try {
@@ -147,7 +147,8 @@ export class ClientStore {
       for (const [at, value] of (await this.#read(keys)).entries()) {
         if (value === undefined) continue;
         const unmarked = this.#withoutMark(value)!;
-        yield [keys[at]!.slice((unmarked === value ? this.#prefix : scanPrefix).length), unmarked];
+        const addedPrefix = this.#addsNamespace || unmarked !== value ? scanPrefix : this.#prefix;
+        yield [keys[at]!.slice(addedPrefix.length), unmarked];
       }
   }
 
@@ -171,7 +172,14 @@ export class ClientStore {
 
   /** Adds the prefix to a key, and the namespace if the key does not have it. */
   #toStoredKey(key: string): string {
-    return this.#lacksNamespace(key) ? `${this.#prefix}${this.#namespace}:${key}` : this.#prefix + key;
+    if (!this.#lacksNamespace(key)) return this.#prefix + key;
+    this.#addsNamespace = true;
+    return `${this.#prefix}${this.#namespace}:${key}`;
+  }
+
+  /** Marks only JSON objects, because other readers would treat the mark as part of any other value. */
+  #withMark(key: string, value: string): string {
+    return this.#lacksNamespace(key) && String(value).endsWith('}') ? value + addedNamespaceMark : value;
   }
 
   #withoutMark(value: string | undefined): string | undefined {

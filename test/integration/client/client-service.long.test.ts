@@ -236,6 +236,20 @@ test('Keyv clears only its own namespace, and nothing if that is not known', asy
   assert.ok((await client.getMany(others)).every(Boolean));
 });
 
+test('without useKeyPrefix, Keyv 5 shares its entries with earlier versions', async () => {
+  await using client = connect();
+  const store = new ClientStore(client);
+  const keyv = new Keyv5(store, { namespace: 'earlier', useKeyPrefix: false, throwOnErrors: true });
+  await client.set('earlier:a', '{"value":1}');
+  assert.equal(await keyv.get('a'), 1);
+  assert.deepEqual(await Array.fromAsync(keyv.iterator!(undefined)), [['a', 1]]);
+  await store.set('a', 'not JSON');
+  assert.equal(Buffer.from((await client.get('earlier:a'))!).toString(), 'not JSON');
+  await keyv.set('a', 2);
+  assert.equal(await store.swap('a', await store.get('a'), '{"value":3}'), true);
+  await keyv.clear();
+});
+
 test('deletePrefix warns once if a prefix that looks like a pattern matches nothing', async (t) => {
   const warn = t.mock.method(process, 'emitWarning', () => {});
   await using client = connect();
