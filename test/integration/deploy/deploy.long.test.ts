@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { DockerfileParser } from 'dockerfile-ast';
 import { parseAllDocuments } from 'yaml';
+import { readEnvironment } from '#server/embedding/command-line';
 import { eventually, freePort, temporaryDirectory } from '#testing';
 import { clientBin, dcacheBin, run } from '../support/harness.ts';
 
@@ -82,7 +83,7 @@ test('the Dockerfile has several stages, runs as an unprivileged user, and has a
   for (const variable of of('ENV')
     .join(' ')
     .match(/DCACHE_\w+/g) ?? [])
-    assert.ok(serverFlags.has(`--${variable.slice(7).toLowerCase().replaceAll('_', '-')}`), variable);
+    assert.deepEqual(readEnvironment({ [variable]: 'x' }).warnings, [], 'the server knows the variable');
   for (const keyword of ['ENTRYPOINT', 'CMD'])
     assert.ok(Array.isArray(JSON.parse(of(keyword).at(-1)!)), 'no shell between');
   assert.deepEqual(of('EXPOSE').join(' ').split(' ').sort(), ['9000/tcp', '9000/udp', '9200']);
