@@ -246,6 +246,7 @@ test('without useKeyPrefix, Keyv 5 shares its entries with earlier versions', as
   await store.set('a', 'not JSON');
   assert.equal(Buffer.from((await client.get('earlier:a'))!).toString(), 'not JSON');
   await keyv.set('a', 2);
+  assert.deepEqual(await store.getMany(['a']), ['{"value":2}']);
   assert.equal(await store.swap('a', await store.get('a'), '{"value":3}'), true);
   await keyv.clear();
 });

@@ -13,17 +13,17 @@ test('a cluster without a majority announces a failover only if its backup is sh
   assert.equal(describeResetObstacle({ lostMajority: 'renew' }, false), undefined);
 });
 
-/** Returns the types of the first commands of voter `a` after `b` and `c` have restarted with these feature levels. */
-function firstCommands(eviction: EvictionPolicy, levels: readonly [number, number]): CommandType[] {
+/** Creates the recovery of voter `a`, whose partners `b` and `c` have restarted. */
+function survivor(options: Partial<RecoveryOptions>, onEntry: (entry: Uint8Array) => void = () => {}): Recovery {
   const names = ['a', 'b', 'c'];
   const confState = { voters: [1, 2, 3], votersOutgoing: [], learners: [] };
-  let entry: Uint8Array | undefined;
   const recovery = new Recovery({
     log: {
       id: 1,
-      status: () => ({ confState, lastTerm: 1, lastIndex: 9, commitIndex: 9, appliedIndex: 9 }),
+      leader: () => 0,
+      status: () => ({ confState, forsaken: new Set(), lastTerm: 1, lastIndex: 9, commitIndex: 9, appliedIndex: 9 }),
       pendingMembers: () => [],
-      forsakeVoters: (_: unknown, data: Uint8Array) => (entry = data),
+      forsakeVoters: (_: unknown, data: Uint8Array) => onEntry(data),
     },
     members: () => [1, 12, 13].map((raftId, at) => ({ raftId, name: names[at], status: 'alive' })),
     leaveNotices: new Map(),
@@ -31,15 +31,21 @@ function firstCommands(eviction: EvictionPolicy, levels: readonly [number, numbe
     directory: () => new Map(names.map((name, at) => [at + 1, { name }])),
     time: { stamp: () => 1 },
     libraries: () => undefined,
-    eviction: () => eviction,
-    featureOf: (id: number) => levels[id - 12],
     isInMemory: true,
     resetObstacle: () => undefined,
     clock: new HandClock(),
     logger: silentLogger,
+    ...options,
   } as unknown as RecoveryOptions);
   const emptyInMemory = new ByteWriter().u8(1).u64(0).u64(0).u64(0).u64(0).copy();
   for (const id of [12, 13]) recovery.receive(id, emptyInMemory);
+  return recovery;
+}
+
+/** Returns the types of the survivor's first commands, if its partners have these feature levels. */
+function firstCommands(eviction: EvictionPolicy, levels: readonly [number, number]): CommandType[] {
+  let entry: Uint8Array | undefined;
+  const recovery = survivor({ eviction: () => eviction, featureOf: (id) => levels[id - 12] }, (data) => (entry = data));
   assert.equal(recovery.attempt(), undefined);
   return decodeLogEntry(entry!).commands.map(({ type }) => type);
 }
@@ -50,4 +56,15 @@ test('a survivor keeps its keys only without eviction, and raises the level only
   assert.deepEqual(firstCommands('none', [level, level - 1]), [CommandType.salvage]);
   for (const policy of ['volatile', 's3fifo'] as const)
     assert.deepEqual(firstCommands(policy, [level, level]), [CommandType.renew]);
+});
+
+test('of the survivors of a takeover, only the one that is elected reports it, and only once', (t) => {
+  for (const leader of [1, 2]) {
+    const onTakeover = t.mock.fn();
+    const recovery = survivor({ onTakeover });
+    assert.equal(recovery.force(new Set([1])), undefined);
+    recovery.onLeaderElected(leader, Number.MAX_SAFE_INTEGER - 1);
+    recovery.onLeaderElected(1, Number.MAX_SAFE_INTEGER);
+    assert.equal(onTakeover.mock.callCount(), leader === 1 ? 1 : 0);
+  }
 });
