@@ -117,3 +117,16 @@ test('a filler that fails after its caller has aborted causes no unhandled rejec
   }
   await Promise.all([a!.close(), b!.close()]);
 });
+
+test('a filler that modifies the stale value and then fails leaves that value unchanged', async () => {
+  const { cache, clock } = await local<number[]>();
+  cache.set('k', [1], { ttl: '1s', grace: '1h' });
+  clock.pass(2_000);
+  const { promise: modified, resolve } = Promise.withResolvers<number>();
+  const result = cache.getOrSet('k', (_key, { stale }) => {
+    resolve(stale!.push(2));
+    throw new Error('the database is down');
+  });
+  assert.deepEqual([await modified, await result], [2, [1]]);
+  await cache.close();
+});

@@ -4,6 +4,7 @@ import { until } from '#testing';
 import { MemoryHub } from '../bus/memory-bus.ts';
 import { createCache } from '../cache.ts';
 import { local } from '../test/local.ts';
+import { MapStore } from '../test/map-store.ts';
 import { Pool } from '../test/pool.ts';
 
 const all = Number.POSITIVE_INFINITY;
@@ -137,4 +138,12 @@ test('a value that is older than the deletion of its prefix does not return, on 
   pool.wire.push(...late.map((message) => ({ ...message, to: 'd' })));
   pool.deliver();
   assert.equal(pool.values('user:1')[3], undefined);
+});
+
+test('touch does not change the size of an entry', async () => {
+  const { cache } = await local<unknown>({ store: new MapStore() });
+  const { bytes } = cache.set('k', { n: 1 }, { tags: ['t'] }).stats();
+  cache.touch('k', '1h');
+  assert.equal(cache.stats().bytes, bytes);
+  await cache.close();
 });

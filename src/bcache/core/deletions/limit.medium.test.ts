@@ -48,3 +48,27 @@ test('a peer that has missed more deletions than the limit holds does not keep a
   assert.deepEqual([a!.has('deleted'), b!.has('kept')], [false, true]);
   await closeAll(caches);
 });
+
+test("a peer's writes that arrive a second after a burst of deletions are kept", async (context) => {
+  const [hub, clock] = [new MemoryHub(), new HandClock()];
+  const caches = await connected<number>(['a', 'b'], { clock }, hub);
+  const [a, b] = caches;
+  // A new node keeps all tombstones anyway.
+  for (let seconds = 0; seconds < 110; seconds++) {
+    clock.pass(1_000);
+    await turn();
+  }
+  const { mock } = context.mock.method(hub, 'deliver', () => {});
+  b!.setMany(Array.from({ length: 500 }, (_, i) => [`kept:${i}`, i]));
+  await turn();
+  clock.pass(10);
+  a!.deleteMany(Array.from({ length: 120_000 }, (_, i) => `deleted:${i}`));
+  clock.pass(1_000);
+  const heldMessages = mock.calls.map((call) => call.arguments as unknown as Parameters<MemoryHub['deliver']>);
+  mock.restore();
+  for (const message of heldMessages) if (message[0] === 'b') hub.deliver(...message);
+  await turn();
+  assert.equal(a!.stats().keys, 500);
+  hub.cut('b');
+  await closeAll(caches);
+});
