@@ -69,6 +69,7 @@ const maxFlushMs = 10_000;
 const maxFillMs = 35_000;
 /** A fill is withdrawn if it began up to 500 ms after a deletion that it did not know of. Its query reads a little later. */
 const withdrawalWindowMs = 550;
+const storeKeyOf = (key: string): string => `bcache:rows:${key}`;
 const page = 'x'.repeat(10_000);
 const pageCount = 60;
 /** Base64 adds a third to a value. */
@@ -212,6 +213,8 @@ export class Rows {
           deletedAtMs: isDeletion ? this.#pool.time.nowMs : this.#rows.get(other)!.deletedAtMs,
           fillers: new Set(),
         });
+    // An earlier lack of room does not excuse the loss of this version.
+    this.#pool.store.evictedKeys.delete(storeKeyOf(key));
     const { version } = this.#rows.get(key)!;
     const value = { version, padding: this.#padding };
     if (method === 'set') rows.set(key, value, { tags });
@@ -340,7 +343,8 @@ export class Rows {
     if (node.cache.stats().storePending === 0 && !this.#has('partition')) return;
     this.#isCountExact = false;
     // A fill that the store is missing hides the stored value, on the peers that have evicted it or never held it.
-    for (const row of this.#rows.values()) row.mayBeMissing ||= row.fillers.has(node);
+    if (this.#namespace.mode === 'invalidate' || this.#namespace.maxKeys !== 1_000)
+      for (const row of this.#rows.values()) row.mayBeMissing ||= row.fillers.has(node);
     // Any node may have coordinated an update.
     for (const row of this.#rows.values())
       if (row.writer === node || row.method === 'update')
@@ -355,7 +359,7 @@ export class Rows {
       const found = (await rows.async.get(key))?.version;
       const text = `${machine.id} has version ${found} of ${key}, not ${version} (${method} on ${writer?.machine.id})`;
       if (found !== undefined && found < version) this.#report('older', text);
-      const isEvicted = this.#pool.store.evictedKeys.has(`bcache:rows:${key}`);
+      const isEvicted = this.#pool.store.evictedKeys.has(storeKeyOf(key));
       if (found === undefined && method === 'set' && exemption === undefined && !mayBeMissing && isKept && !isEvicted)
         this.#report(this.#nodes.includes(node) ? 'missing' : 'lost', text);
     }
