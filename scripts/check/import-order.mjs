@@ -15,11 +15,7 @@ const orders = {
     import/source import/copy import/files import/follow import/export import cli`,
   raft: 'core errors.ts histogram.ts state-machine.ts log wire net disk snapshot read write members options.ts loop',
   redis: 'node syntax shared command execution types rdb scripts admin connection rest',
-  server: `version.ts config/settings config/security config/project-files.ts replica/log cluster/peers replica/messages cluster/id-file.ts
-    cluster/gossip cluster/bootstrap cluster/membership cluster/recovery cluster cluster/health replica/lease replica/watch replica/near
-    replica/value-reader.ts serving replica serving/readiness.ts config/capacity backup/timing.ts backup/tasks.ts backup/hooks.ts
-    backup/lease backup/upload backup/backup-context.ts backup/policy backup/start backup/failover backup observe observe/page
-    node/context api node/lifecycle node/admin api/io node/engine node/solo node node/cli node/embedding`,
+  server: 'version.ts config log cluster serving replica capacity backup observe api node',
   store: `errors.ts types.ts hashing memory sharing options.ts records expiry eviction collection large keyspace snapshot`,
 };
 

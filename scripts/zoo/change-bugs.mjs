@@ -36,7 +36,7 @@ export const changeBugs = [
   {
     name: 'acknowledges-before-caches-forget',
     story: 'a write is applied while near caches still hold the key',
-    file: 'server/replica/log/write-batcher.ts',
+    file: 'server/log/write-batcher.ts',
     edits: [['if (admission.cleared)', 'if (false)']],
   },
   {

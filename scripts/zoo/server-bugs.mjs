@@ -169,7 +169,7 @@ export const serverBugs = [
     name: 'log-time-stands-still',
     story: 'log time stands still while no node runs, so that expired values return',
     isSlow: true,
-    file: 'server/replica/log/log-time.ts',
+    file: 'server/log/log-time.ts',
     edits: [
       [
         'return this.#isKnown ? slewedMs : Math.max(slewedMs, this.#adjustForTransit(this.#agreedMs() ?? 0));',
@@ -181,7 +181,7 @@ export const serverBugs = [
     name: 'log-time-goes-back',
     story: 'an entry that is applied late sets log time back to when the entry was written',
     simulation: 'elections',
-    file: 'server/replica/log/log-time.ts',
+    file: 'server/log/log-time.ts',
     edits: [['this.#set(this.#conservativeMs(this.#clock.monotonicMs()))', 'this.#set(stampMs)']],
   },
   {
@@ -199,7 +199,7 @@ export const serverBugs = [
   {
     name: 'stamps-before-it-has-caught-up',
     story: 'a new leader stamps entries before it has applied those of its predecessor',
-    file: 'server/replica/log/write-batcher.ts',
+    file: 'server/log/write-batcher.ts',
     isSlow: true,
     edits: [['if (settled) await settled;', 'settled?.catch(() => {});']],
   },
@@ -313,7 +313,7 @@ export const serverBugs = [
   {
     name: 'limit-meets-the-old-policy',
     story: 'a lower limit applies before the policy that evicts nothing',
-    file: 'server/config/capacity/stored-options.ts',
+    file: 'server/capacity/stored-options.ts',
     simulation: 'settings',
     edits: [['limits.maxBytes > this.#maxBytes', 'limits.maxBytes < this.#maxBytes']],
   },

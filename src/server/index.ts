@@ -17,10 +17,10 @@
 
 /** The replicated state without a server, for simulations and tools. */
 export { CacheStateMachine } from '#state';
+export type { ServerContext } from './api/context/server-context.ts';
 export type { BackupHooks, BackupStatus } from './backup/hooks.ts';
 export type { ServerOptions } from './config/settings/options.ts';
 export type { WrittenOptions } from './config/settings/program-options.ts';
 export { main } from './node/cli/main.ts';
-export type { ServerContext } from './node/context/server-context.ts';
 export { Server } from './node/server.ts';
 export type { ServerStatus } from './observe/status.ts';

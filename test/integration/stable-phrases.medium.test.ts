@@ -34,7 +34,7 @@ const phrases: Record<string, Record<string, string[]>> = {
     'server/backup/start/restore': ['did not shut down cleanly', 'begins a new backup'],
     'server/backup/start/start-advice': ['cannot join cluster', 'requests a handover'],
     'server/backup/tasks': ['the backup fails'],
-    'server/config/capacity/fill-warning': ['writes will soon be refused'],
+    'server/capacity/fill-warning': ['writes will soon be refused'],
   },
 };
 

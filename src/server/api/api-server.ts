@@ -8,16 +8,16 @@ import type { RespApi, RespBackup, RespCache, RespData, RespDisk, RespEngine, Re
 import type { Peers } from '../cluster/peers/peers.ts';
 import { connectionLimit, openFileLimit, openFilesWarning } from '../config/settings/open-files.ts';
 import { type RedisPorts, type RedisRole, servesRedis } from '../config/settings/redis-ports.ts';
-import type { NodeContext } from '../node/context/node-context.ts';
+import type { LogTime } from '../log/log-time.ts';
 import { type PortStats, sumOfPorts } from '../observe/port-stats.ts';
 import { RequestHistory } from '../observe/request-history.ts';
-import type { LogTime } from '../replica/log/log-time.ts';
 import type { NearCaches } from '../replica/near/near-caches.ts';
 import type { WatchSource } from '../replica/watch/watch-service.ts';
 import type { WaitingClients } from '../serving/waiting-clients.ts';
 import { bindAvoiding } from './bind-avoiding.ts';
 import { ClientApis, openResp, type ProtocolContext, type SharedContext } from './client-apis.ts';
 import { ClientResources, mainThreadBudgetBytes } from './client-resources.ts';
+import type { NodeContext } from './context/node-context.ts';
 import type { AdminHandler } from './grpc/admin.ts';
 import type { ValueViews } from './http/get-fast-path.ts';
 import { type Diagnostics, serveInternal } from './http/internal.ts';

@@ -1,7 +1,6 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { RespApi } from '#redis';
 import type { StoreSharing } from '#store';
-import type { NodeContext } from '../node/context/node-context.ts';
 import {
   type ApplicationReport,
   SharedIndex,
@@ -10,6 +9,7 @@ import {
 } from '../replica/lease/application-messages.ts';
 import { SharedNumbers } from '../replica/lease/shared-numbers.ts';
 import type { Replica } from '../replica/replica.ts';
+import type { NodeContext } from './context/node-context.ts';
 
 /** Delay between an application's read and the node's request for its statistics, in milliseconds. */
 const reportDelayMs = 50;

@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { utf8 } from '#base';
 import { nodeFileSystem, replaceFile } from '#raft';
-import type { LocalLog } from '../replica/log/local-log.ts';
+import type { LocalLog } from '../log/local-log.ts';
 
 type Owner = Pick<LocalLog, 'dataDir' | 'cluster'>;
 

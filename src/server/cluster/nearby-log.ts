@@ -1,6 +1,6 @@
 import { ByteReader, ByteWriter, type Clock, concatBytes, Pulse } from '#base';
 import { decodeMessages, encodeMessages } from '#raft';
-import type { RaftReplicatedLog } from '../replica/log/replicated-log.ts';
+import type { RaftReplicatedLog } from '../log/replicated-log.ts';
 import type { Membership } from './membership/membership.ts';
 import { ForwardFrame } from './peers/forwarder.ts';
 import type { Reply } from './peers/peers.ts';

@@ -5,8 +5,8 @@ import { test } from 'node:test';
 import { silentLogger, systemClock } from '#base';
 import { eventually, freePort, temporaryDirectory } from '#testing';
 import { writeBootstrapMarker } from '../cluster/bootstrap/bootstrap-marker.ts';
-import { newClusterId } from '../replica/log/cluster-id.ts';
-import { LocalLog } from '../replica/log/local-log.ts';
+import { newClusterId } from '../log/cluster-id.ts';
+import { LocalLog } from '../log/local-log.ts';
 import { Server } from './server.ts';
 
 test('equal nodes wait for each other, and more than the expected ones found one cluster', async (t) => {

@@ -9,7 +9,7 @@ import { CommandType, encodeLogEntry, ReadLevel } from '#protocol';
 import { EntryType } from '#raft';
 import { CacheStateMachine } from '#state';
 import { freePort, temporaryDirectory, until } from '#testing';
-import { LocalLog } from '../replica/log/local-log.ts';
+import { LocalLog } from '../log/local-log.ts';
 import { Server } from './server.ts';
 
 /** Creates a stopped durable node with one key. `spoil` then changes its files like a newer version would. */

@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { afterEach, test } from 'node:test';
 import { utf8 } from '#base';
 import { FakeS3, until } from '#testing';
-import type { ServerContext } from './context/server-context.ts';
+import type { ServerContext } from '../api/context/server-context.ts';
 import { Server } from './server.ts';
 
 const servers: Server[] = [];

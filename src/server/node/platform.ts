@@ -1,17 +1,17 @@
 import type { ObjectStorage } from '#backup';
 import type { CacheStateMachine } from '#state';
 import type { ApiServerOptions } from '../api/api-server.ts';
+import type { NodeContext } from '../api/context/node-context.ts';
 import { setLogAside } from '../backup/start/replaced-log.ts';
 import { makeGossip } from '../cluster/gossip/gossip.ts';
 import type { LocalNode, LocalPlatform } from '../cluster/local-node.ts';
-import { newClusterId } from '../replica/log/cluster-id.ts';
-import { LocalLog } from '../replica/log/local-log.ts';
+import { newClusterId } from '../log/cluster-id.ts';
+import { LocalLog } from '../log/local-log.ts';
 import { freeUnused } from '../replica/memory-return.ts';
 import { createPeers } from '../replica/peer-links.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Links, ReplicaOptions } from '../replica/replica-options.ts';
 import { rescueAfterApplyError, rescueBeforeYielding } from './admin/rescue.ts';
-import type { NodeContext } from './context/node-context.ts';
 
 /** A node's access to sockets, files and the process. The simulator replaces this and runs all other code unchanged. */
 export interface Platform extends LocalPlatform {

@@ -8,6 +8,8 @@ import { StoreSharing } from '#store';
 import { ApiServer } from '../api/api-server.ts';
 import { ApplicationLink } from '../api/application-link.ts';
 import { bindAvoiding } from '../api/bind-avoiding.ts';
+import type { NodeContext } from '../api/context/node-context.ts';
+import { type ServerContext, throwFatal } from '../api/context/server-context.ts';
 import type { Restart } from '../backup/policy/failover-state.ts';
 import { SupersededError } from '../cluster/bootstrap/seniority.ts';
 import { AbandonedError } from '../cluster/recovery/takeover.ts';
@@ -20,15 +22,13 @@ import { causeAmong } from '../observe/slow-cause.ts';
 import type { Replica } from '../replica/replica.ts';
 import { WatchService } from '../replica/watch/watch-service.ts';
 import { processCpuMs } from '../serving/process-cpu.ts';
-import { createReadinessCheck } from '../serving/readiness.ts';
 import type { WaitingClients } from '../serving/waiting-clients.ts';
 import { Admin } from './admin/admin.ts';
 import { ClusterNode } from './cluster-node.ts';
-import type { NodeContext } from './context/node-context.ts';
-import { type ServerContext, throwFatal } from './context/server-context.ts';
 import { NodeDiagnostics } from './lifecycle/diagnostics.ts';
 import { Lifecycle } from './lifecycle/lifecycle.ts';
 import type { Platform } from './platform.ts';
+import { createReadinessCheck } from './readiness.ts';
 import { tearDown } from './shutdown.ts';
 
 /** The services that a `Supervisor` provides to its node. */

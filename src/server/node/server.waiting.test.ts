@@ -7,8 +7,8 @@ import { afterEach, test } from 'node:test';
 import { fromUtf8, silentLogger, utf8 } from '#base';
 import { CommandType, ReadLevel, ReplyType, type SetCommand } from '#protocol';
 import { freePort, temporaryDirectory, turn, until } from '#testing';
+import type { ServerContext } from '../api/context/server-context.ts';
 import type { ServerOptions } from '../config/settings/options.ts';
-import type { ServerContext } from './context/server-context.ts';
 import { Server } from './server.ts';
 
 const servers: Server[] = [];

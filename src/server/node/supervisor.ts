@@ -1,10 +1,10 @@
 import type { Socket } from 'node:net';
 import { pause } from '#base';
+import type { NodeContext } from '../api/context/node-context.ts';
+import { type ServerContext, throwFatal } from '../api/context/server-context.ts';
 import type { Restart } from '../backup/policy/failover-state.ts';
 import { maxOutageMs } from '../serving/outage.ts';
 import { WaitingClients } from '../serving/waiting-clients.ts';
-import type { NodeContext } from './context/node-context.ts';
-import { type ServerContext, throwFatal } from './context/server-context.ts';
 import type { Platform } from './platform.ts';
 import { ServerNode } from './server-node.ts';
 

@@ -5,7 +5,7 @@ import type { Joiner } from '../cluster/gossip/joiner.ts';
 import { lostQuorumAdvice, type QuorumWatch } from '../cluster/recovery/quorum-watch.ts';
 import { bootstrapName } from '../config/settings/names.ts';
 import type { ResolvedOptions } from '../config/settings/options.ts';
-import type { LocalLog } from '../replica/log/local-log.ts';
+import type { LocalLog } from '../log/local-log.ts';
 import type { Replica } from '../replica/replica.ts';
 
 export interface ReadinessReporterOptions {

@@ -4,8 +4,8 @@ import { getHeapStatistics } from 'node:v8';
 import { collectGarbage, collectYoungGarbage, utf8 } from '#base';
 import { CommandType, ReplyType } from '#protocol';
 import { HandClock, turn } from '#testing';
-import { LogTime } from './log/log-time.ts';
-import { WriteBatcher } from './log/write-batcher.ts';
+import { LogTime } from '../log/log-time.ts';
+import { WriteBatcher } from '../log/write-batcher.ts';
 import { WriteObservers } from './write-observers.ts';
 
 /*

@@ -15,8 +15,8 @@ import { lostVoters, QuorumWatch } from '../cluster/recovery/quorum-watch.ts';
 import { describeResetObstacle, Recovery } from '../cluster/recovery/recovery.ts';
 import { AbandonedError } from '../cluster/recovery/takeover.ts';
 import { WriteLosses } from '../cluster/recovery/write-losses.ts';
+import type { VolumeGate } from '../log/volume-gate.ts';
 import { LocalOutage } from '../serving/local-outage.ts';
-import type { VolumeGate } from './log/volume-gate.ts';
 import type { Links, PartOptions } from './replica-options.ts';
 import type { StateParts } from './state-parts.ts';
 

@@ -9,7 +9,7 @@ import type { Peers } from '../cluster/peers/peers.ts';
 import type { WriteLosses } from '../cluster/recovery/write-losses.ts';
 import type { InputGuard } from '../config/security/input-guard.ts';
 import type { ResolvedOptions } from '../config/settings/options.ts';
-import type { LocalLog } from './log/local-log.ts';
+import type { LocalLog } from '../log/local-log.ts';
 
 /** The connections to the other nodes. */
 export type Links = Transport &

@@ -17,9 +17,9 @@ import type { RaftStatus } from '#raft';
 import type { StoreReadOptions } from '#redis';
 import type { CacheStateMachine, Find, FindView } from '#state';
 import { unlessExpired, viewIn } from '#state';
+import type { LogTime } from '../log/log-time.ts';
+import type { ReplicatedLog } from '../log/replicated-log.ts';
 import type { LeaseView } from './lease/lease-view.ts';
-import type { LogTime } from './log/log-time.ts';
-import type { ReplicatedLog } from './log/replicated-log.ts';
 
 /** The replica to read, and the default consistency level. */
 export interface ReplicaView {

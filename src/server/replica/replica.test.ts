@@ -16,8 +16,8 @@ import { CacheStateMachine, writeIdentity } from '#state';
 import { until } from '#testing';
 import { featureLevel } from '../cluster/peers/handshake.ts';
 import { resolveOptions } from '../config/settings/options.ts';
+import { oldestLevel } from '../log/feature-gate.ts';
 import { LeaseView } from './lease/lease-view.ts';
-import { oldestLevel } from './log/feature-gate.ts';
 import { Replica } from './replica.ts';
 import type { Links, PartOptions } from './replica-options.ts';
 

@@ -23,11 +23,11 @@ import {
 } from '#protocol/commands';
 import type { Forwarder } from '../cluster/peers/forwarder.ts';
 import { NodeSession } from '../cluster/peers/node-session.ts';
+import type { FeatureGate } from '../log/feature-gate.ts';
+import type { WriteBatcher } from '../log/write-batcher.ts';
 import type { AbandonedWrites } from '../serving/abandoned-writes.ts';
-import type { FeatureGate } from './log/feature-gate.ts';
-import type { WriteBatcher } from './log/write-batcher.ts';
+import { ValueReader } from '../serving/value-reader.ts';
 import { isMember, ReplicaReader, type ReplicaView } from './replica-reader.ts';
-import { ValueReader } from './value-reader.ts';
 import { WriteObservers } from './write-observers.ts';
 import { WriteWindow } from './write-window.ts';
 

@@ -1,9 +1,9 @@
 import type { CacheStateMachine } from '#state';
-import { LogTime } from './log/log-time.ts';
-import { RaftReplicatedLog, stallMessage } from './log/replicated-log.ts';
-import { VoterClocks } from './log/voter-clocks.ts';
-import type { TimeSource } from './log/waking-clock.ts';
-import { suspendAwareClock } from './log/waking-clock.ts';
+import { LogTime } from '../log/log-time.ts';
+import { RaftReplicatedLog, stallMessage } from '../log/replicated-log.ts';
+import { VoterClocks } from '../log/voter-clocks.ts';
+import type { TimeSource } from '../log/waking-clock.ts';
+import { suspendAwareClock } from '../log/waking-clock.ts';
 import { PeriodicTasks } from './periodic-tasks.ts';
 import type { PartOptions } from './replica-options.ts';
 import { ChangeFeed } from './watch/change-feed.ts';

@@ -2,8 +2,8 @@ import { CommandType, NotAppendedError, type Reply } from '#protocol/commands';
 import type { Transact } from '#redis';
 import { type CacheStateMachine, type Find, unlessExpired } from '#state';
 import type { TaskLink } from '../cluster/peers/task-link.ts';
-import type { RaftReplicatedLog } from './log/replicated-log.ts';
-import type { WriteBatcher } from './log/write-batcher.ts';
+import type { RaftReplicatedLog } from '../log/replicated-log.ts';
+import type { WriteBatcher } from '../log/write-batcher.ts';
 
 export interface TaskRunnerContext {
   readonly link: TaskLink;

@@ -15,8 +15,8 @@ import {
   type ServingMonitor,
   type WriteReceiver,
 } from '#protocol/commands';
-import type { ValueReader } from '../replica/value-reader.ts';
 import { withDefaultTtl } from './default-ttl.ts';
+import type { ValueReader } from './value-reader.ts';
 
 /** Timeout for pending requests when the node stops, in milliseconds. */
 const drainTimeoutMs = 1_000;

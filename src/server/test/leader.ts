@@ -2,8 +2,8 @@ import { utf8 } from '#base';
 import { CommandType, type NearCacheResponse } from '#protocol';
 import { Machine, set } from '#state/testing';
 import { HandClock, turn } from '#testing';
-import { LogTime } from '../replica/log/log-time.ts';
-import { WriteBatcher } from '../replica/log/write-batcher.ts';
+import { LogTime } from '../log/log-time.ts';
+import { WriteBatcher } from '../log/write-batcher.ts';
 import type { NearCache } from '../replica/near/near-cache.ts';
 import { NearCaches } from '../replica/near/near-caches.ts';
 

@@ -7,12 +7,12 @@ import { CacheStateMachine } from '#state';
 import { HandClock, turn } from '#testing';
 import { decodeForwardRequest, encodeForwardResponse } from '../cluster/peers/forward-codec.ts';
 import { Forwarder, handleForwarded } from '../cluster/peers/forwarder.ts';
+import { LogTime } from '../log/log-time.ts';
+import type { ReplicatedLog } from '../log/replicated-log.ts';
+import { WriteBatcher } from '../log/write-batcher.ts';
+import type { WriteOutcome } from '../log/write-bundle.ts';
 import { LeaseTable } from '../replica/lease/lease-table.ts';
 import { LeaseView } from '../replica/lease/lease-view.ts';
-import { LogTime } from '../replica/log/log-time.ts';
-import type { ReplicatedLog } from '../replica/log/replicated-log.ts';
-import { WriteBatcher } from '../replica/log/write-batcher.ts';
-import type { WriteOutcome } from '../replica/log/write-bundle.ts';
 import { Router, type RouterOptions } from '../replica/router.ts';
 
 export const self = 1;

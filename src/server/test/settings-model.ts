@@ -1,12 +1,7 @@
 /** A cluster that runs `decideSettings`, and a user who checks its promises without reading the record. */
 import assert from 'node:assert/strict';
-import type { OptionRecord, SettingValues } from '../config/capacity/option-record.ts';
-import {
-  type DelayedChanges,
-  decideSettings,
-  establishedAfterMs,
-  type Occasion,
-} from '../config/capacity/settings-rule.ts';
+import type { OptionRecord, SettingValues } from '../capacity/option-record.ts';
+import { type DelayedChanges, decideSettings, establishedAfterMs, type Occasion } from '../capacity/settings-rule.ts';
 
 const notify = 'notify-keyspace-events';
 const names = ['maxmemory', 'eviction', notify] as const;

@@ -19,7 +19,7 @@ import {
   type WriteReceiver,
 } from '#protocol/commands';
 import { changedKeysOf } from '#state';
-import type { ValueReader } from '../../replica/value-reader.ts';
+import type { ValueReader } from '../../serving/value-reader.ts';
 import { type ReadResult, RecentReads } from './recent-reads.ts';
 import { stampOfStep } from './step-stamp.ts';
 import { callContextOf } from './unary.ts';

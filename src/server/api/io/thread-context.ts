@@ -1,6 +1,6 @@
 import type { Authorize } from '#protocol/commands';
-import type { NodeContext } from '../../node/context/node-context.ts';
 import type { ClientResources } from '../client-resources.ts';
+import type { NodeContext } from '../context/node-context.ts';
 import type { MainLink } from './main-link.ts';
 import type { SharedState } from './shared-state.ts';
 import type { ThreadCache } from './thread-cache.ts';

@@ -2,7 +2,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fromUtf8, utf8 } from '#base';
 import { nodeFileSystem, readSmallFile, replaceFile } from '#raft';
-import type { LocalLog } from '../../replica/log/local-log.ts';
+import type { LocalLog } from '../../log/local-log.ts';
 
 /*
  * A marker file that exists while the elected node bootstraps. The node stores the cluster ID before writing its first

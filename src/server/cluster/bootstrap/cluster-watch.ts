@@ -1,7 +1,7 @@
 import { type Clock, type Logger, StartError, settingAdvice, settingName } from '#base';
 import type { ConflictReport, Member, Serf } from '#serf';
 import { bootstrapName } from '../../config/settings/names.ts';
-import type { LocalLog } from '../../replica/log/local-log.ts';
+import type { LocalLog } from '../../log/local-log.ts';
 import { announcementOf } from '../gossip/announcement.ts';
 import { type BackupView, type ClusterAction, decideAction, isRetired } from './cluster-action.ts';
 import { isOlder, SupersededError } from './seniority.ts';

@@ -1,5 +1,5 @@
 import type { SecurityHealth } from '../../config/security/security.ts';
-import { stallMessage } from '../../replica/log/replicated-log.ts';
+import { stallMessage } from '../../log/replicated-log.ts';
 import { toleratedFailures, type VoterFacts } from './fault-tolerance.ts';
 import type { Assessment, BackupHealth, MemberProblem } from './health-report.ts';
 

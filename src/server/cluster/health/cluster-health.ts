@@ -1,8 +1,8 @@
 import { type Clock, equalBytes, timeoutScale } from '#base';
 import type { MemberProgress, RaftStatus } from '#raft';
 import type { SecurityHealth } from '../../config/security/security.ts';
-import type { RaftReplicatedLog } from '../../replica/log/replicated-log.ts';
-import type { VolumeGate } from '../../replica/log/volume-gate.ts';
+import type { RaftReplicatedLog } from '../../log/replicated-log.ts';
+import type { VolumeGate } from '../../log/volume-gate.ts';
 import { announcementOf, type PoolMember } from '../gossip/announcement.ts';
 import type { LostNodes } from '../membership/lost-nodes.ts';
 import { ForwardFrame } from '../peers/forwarder.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { MembershipChange, RaftStatus } from '#raft';
 import { HandClock, turn } from '#testing';
-import type { ReplicatedLog } from '../../replica/log/replicated-log.ts';
+import type { ReplicatedLog } from '../../log/replicated-log.ts';
 import { ForwardFrame } from '../peers/forwarder.ts';
 import { Departure, departureResponse } from './departure.ts';
 

@@ -1,6 +1,6 @@
 import { ByteReader, ByteWriter, type Clock, pause } from '#base';
 import type { TransferReason } from '#raft';
-import type { ReplicatedLog } from '../../replica/log/replicated-log.ts';
+import type { ReplicatedLog } from '../../log/replicated-log.ts';
 import { ForwardFrame, type FrameSender } from '../peers/forwarder.ts';
 import type { Membership } from './membership.ts';
 

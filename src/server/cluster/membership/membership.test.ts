@@ -6,7 +6,7 @@ import { ConfChangeType, type ConfState, type MembershipChange, RaftError, type 
 import type { Member } from '#serf';
 import { Directory, readIdentity, writeIdentity } from '#state';
 import { HandClock, turn } from '#testing';
-import { RaftReplicatedLog, type ReplicatedLog } from '../../replica/log/replicated-log.ts';
+import { RaftReplicatedLog, type ReplicatedLog } from '../../log/replicated-log.ts';
 import { Membership } from './membership.ts';
 
 const member = (

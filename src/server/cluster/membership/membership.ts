@@ -3,7 +3,7 @@ import { DcacheError, type ErrorCode } from '#protocol/commands';
 import { ConfChangeType, type ConfChangeV2, RaftError } from '#raft';
 import type { Member, Serf } from '#serf';
 import { type Directory, writeIdentity } from '#state';
-import type { ReplicatedLog } from '../../replica/log/replicated-log.ts';
+import type { ReplicatedLog } from '../../log/replicated-log.ts';
 import { announcementOf } from '../gossip/announcement.ts';
 import { ChangeBackoff } from './change-backoff.ts';
 import { LeaveRequests } from './leave-requests.ts';

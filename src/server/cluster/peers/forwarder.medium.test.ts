@@ -5,7 +5,7 @@ import { BytesError, SeededRandom, utf8 } from '#base';
 import { type Command, CommandType, commandBytes, DcacheError, type Reply, ReplyType } from '#protocol';
 import { NotAppendedError, promisifyWrite } from '#protocol/commands';
 import { HandClock, heapGrowth, turn } from '#testing';
-import type { WriteOutcome } from '../../replica/log/write-bundle.ts';
+import type { WriteOutcome } from '../../log/write-bundle.ts';
 import {
   decodeForwardRequest,
   decodeForwardResponse,

@@ -8,8 +8,8 @@ import {
   NotAppendedError,
   toDcacheError,
 } from '#protocol/commands';
-import { splitBatches, totalBytes } from '../../replica/log/batches.ts';
-import type { WriteOutcome } from '../../replica/log/write-bundle.ts';
+import { splitBatches, totalBytes } from '../../log/batches.ts';
+import type { WriteOutcome } from '../../log/write-bundle.ts';
 import {
   decodeForwardRequest,
   decodeForwardResponse,

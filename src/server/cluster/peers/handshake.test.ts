@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BytesError } from '#base';
-import { oldestLevel } from '../../replica/log/feature-gate.ts';
+import { oldestLevel } from '../../log/feature-gate.ts';
 import {
   decodeHello,
   decodeHelloResponse,

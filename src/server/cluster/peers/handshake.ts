@@ -1,6 +1,6 @@
 import { ByteReader, BytesError, ByteWriter, concatBytes, fromUtf8, utf8 } from '#base';
 import { latestLevel } from '#protocol/commands';
-import { oldestLevel } from '../../replica/log/feature-gate.ts';
+import { oldestLevel } from '../../log/feature-gate.ts';
 
 /*
  * The start of a peer connection, before its frames. The dialing node sends first:

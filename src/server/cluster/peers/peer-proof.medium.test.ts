@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { after, test } from 'node:test';
 import type { TLSSocket } from 'node:tls';
-import { oldestLevel } from '../../replica/log/feature-gate.ts';
+import { oldestLevel } from '../../log/feature-gate.ts';
 import { busyProtocol, decodeHelloResponse, encodeHello, HelloStatus, splitHandshake } from './handshake.ts';
 import { newNonce, prove, verifyProof } from './peer-proof.ts';
 import { acceptPeer, dialPeer, type PeerSecurity } from './peer-socket.ts';

@@ -6,7 +6,7 @@ import { SeededRandom, silentLogger, systemClock, utf8 } from '#base';
 import { Mux, preface } from '#mux';
 import { type Message, MessageType, makeMessage } from '#raft';
 import { HandClock, turn, until } from '#testing';
-import { oldestLevel } from '../../replica/log/feature-gate.ts';
+import { oldestLevel } from '../../log/feature-gate.ts';
 import {
   decodeHelloResponse,
   encodeHello,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HandClock } from '#testing';
-import { LogTime } from '../../replica/log/log-time.ts';
+import { LogTime } from '../../log/log-time.ts';
 import { TimeProbe } from './time-probe.ts';
 
 /** A leader and its follower, which begin with the same log time. */

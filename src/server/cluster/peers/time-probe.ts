@@ -1,6 +1,6 @@
 import { ByteReader, ByteWriter } from '#base';
-import type { LogTime } from '../../replica/log/log-time.ts';
-import type { TimeSource } from '../../replica/log/waking-clock.ts';
+import type { LogTime } from '../../log/log-time.ts';
+import type { TimeSource } from '../../log/waking-clock.ts';
 import { ForwardFrame, type FrameSender } from './forwarder.ts';
 
 /*

@@ -1,6 +1,6 @@
 import { type Clock, pause } from '#base';
 import { DcacheError } from '#protocol/commands';
-import type { ReplicatedLog } from '../../replica/log/replicated-log.ts';
+import type { ReplicatedLog } from '../../log/replicated-log.ts';
 import type { GossipMember } from '../membership/membership-view.ts';
 import type { Recovery } from './recovery.ts';
 

@@ -1,5 +1,5 @@
 import { ByteReader, ByteWriter, type Clock, pause } from '#base';
-import type { RaftReplicatedLog } from '../../replica/log/replicated-log.ts';
+import type { RaftReplicatedLog } from '../../log/replicated-log.ts';
 import type { GossipMember } from '../membership/membership-view.ts';
 import { ForwardFrame } from '../peers/forwarder.ts';
 import type { MemberLinks } from './recovery.ts';

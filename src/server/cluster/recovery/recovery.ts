@@ -2,8 +2,8 @@ import { ByteReader, ByteWriter, type Clock, type Logger, settingName } from '#b
 import { type Command, CommandType, encodeLogEntry, idempotentSalvageLevel, librariesKey } from '#protocol/commands';
 import type { Directory } from '#state';
 import type { EvictionPolicy } from '#store';
-import type { LogTime } from '../../replica/log/log-time.ts';
-import type { RaftReplicatedLog } from '../../replica/log/replicated-log.ts';
+import type { LogTime } from '../../log/log-time.ts';
+import type { RaftReplicatedLog } from '../../log/replicated-log.ts';
 import type { GossipMember } from '../membership/membership-view.ts';
 import { ForwardFrame, type FrameSender } from '../peers/forwarder.ts';
 import {

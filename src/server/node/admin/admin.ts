@@ -9,13 +9,13 @@ import {
   type ServerInfo,
 } from '#protocol/commands';
 import { writeSnapshotFile } from '#state';
+import type { NodeContext } from '../../api/context/node-context.ts';
 import type { AdminHandler, PendingRestore, SavedSnapshot } from '../../api/grpc/admin.ts';
 import type { Diagnostics } from '../../api/http/internal.ts';
 import type { Gossip } from '../../cluster/gossip/gossip.ts';
-import type { ReplicatedLog } from '../../replica/log/replicated-log.ts';
+import type { ReplicatedLog } from '../../log/replicated-log.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { Router } from '../../replica/router.ts';
-import type { NodeContext } from '../context/node-context.ts';
 import { checkSnapshotFits } from './restore-check.ts';
 import { SnapshotFileReader } from './snapshot-file.ts';
 import { SnapshotRestore } from './snapshot-restore.ts';

@@ -22,7 +22,7 @@ import {
   withSession,
 } from '#protocol/commands';
 import { type EvictionPolicy, hasExpired, type ScanEntry, type Store } from '#store';
-import { recordName as optionRecordName } from '../../config/capacity/option-record.ts';
+import { recordName as optionRecordName } from '../../capacity/option-record.ts';
 import { entriesPerTurn, isKept, isOversized, nextTurn } from './restore-check.ts';
 import { restoreCollection, type SavedCollection } from './restore-collection.ts';
 

@@ -1,5 +1,6 @@
 import type { Logger as PinoLogger } from 'pino';
 import { claimHeap, systemClock, useSettingNames, withoutSecrets } from '#base';
+import type { ServerContext } from '../../api/context/server-context.ts';
 import { formatConfiguration, loadConfiguration } from '../../config/settings/config.ts';
 import { toOptions } from '../../config/settings/effective.ts';
 import type { ServerOptions } from '../../config/settings/options.ts';
@@ -10,7 +11,6 @@ import { LogOutput } from '../../observe/log-output.ts';
 import { standardError } from '../../observe/log-target.ts';
 import { toText } from '../../observe/log-text.ts';
 import { version } from '../../version.ts';
-import type { ServerContext } from '../context/server-context.ts';
 import type { EngineServer } from '../engine/engine-server.ts';
 import type { Server } from '../server.ts';
 import { tuneGarbageCollector } from './garbage-collector.ts';

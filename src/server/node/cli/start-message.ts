@@ -1,6 +1,6 @@
 import { type Address, formatAddress, isUnspecified, parseAddress } from '#base';
 import { parseEngine } from '#engine/address';
-import { formatMib } from '../../config/capacity/fill-warning.ts';
+import { formatMib } from '../../capacity/fill-warning.ts';
 import type { ServerOptions } from '../../config/settings/options.ts';
 import { type RedisPorts, redisPorts } from '../../config/settings/redis-ports.ts';
 import { defaultAddr } from '../../config/settings/table.ts';

@@ -3,10 +3,10 @@ import { EngineBackup } from '#engine';
 import type { RestoreResult } from '#protocol';
 import { type Command, DcacheError } from '#protocol/commands';
 import { keyCountOf, writeSnapshotFile } from '#state';
+import type { NodeContext } from '../../api/context/node-context.ts';
 import type { AdminHandler, PendingRestore, SavedSnapshot } from '../../api/grpc/admin.ts';
 import type { Diagnostics } from '../../api/http/internal.ts';
 import { SnapshotFileReader } from '../admin/snapshot-file.ts';
-import type { NodeContext } from '../context/node-context.ts';
 import { EngineRestore } from './engine-restore.ts';
 
 /** The node components that the administrative calls need. */

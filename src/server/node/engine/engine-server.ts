@@ -5,6 +5,8 @@ import { type CommandHandler, DcacheError, type ServerInfo, ServingMonitor } fro
 import type { RespData } from '#redis';
 import { listenAddresses } from '#serf';
 import { ApiServer } from '../../api/api-server.ts';
+import type { NodeContext } from '../../api/context/node-context.ts';
+import type { ServerContext } from '../../api/context/server-context.ts';
 import type { ServerOptions } from '../../config/settings/options.ts';
 import type { RedisPorts } from '../../config/settings/redis-ports.ts';
 import type { NodeReport } from '../../observe/node-report.ts';
@@ -13,8 +15,6 @@ import type { WatchSource } from '../../replica/watch/watch-service.ts';
 import { AbandonedWrites } from '../../serving/abandoned-writes.ts';
 import { processCpuMs } from '../../serving/process-cpu.ts';
 import { RequestGate } from '../../serving/request-gate.ts';
-import type { NodeContext } from '../context/node-context.ts';
-import type { ServerContext } from '../context/server-context.ts';
 import { NodeDiagnostics } from '../lifecycle/diagnostics.ts';
 import { createNodeContext, Lifecycle } from '../lifecycle/lifecycle.ts';
 import { EngineAdmin } from './engine-admin.ts';

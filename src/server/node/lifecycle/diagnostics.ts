@@ -1,6 +1,8 @@
 import type { Activity, ServerInfo } from '#protocol';
 import type { ServingMonitor } from '#protocol/commands';
 import type { ApiServer } from '../../api/api-server.ts';
+import type { NodeContext } from '../../api/context/node-context.ts';
+import type { ServerContext } from '../../api/context/server-context.ts';
 import type { Diagnostics } from '../../api/http/internal.ts';
 import { type GroupedStore, groupKeys, type KeyGroups } from '../../observe/key-groups.ts';
 import { type NodeStats, nodeMetrics } from '../../observe/metrics-node.ts';
@@ -8,8 +10,6 @@ import type { NodeReport } from '../../observe/node-report.ts';
 import { buildOverview, type Overview } from '../../observe/overview.ts';
 import type { ServerStatus } from '../../observe/status.ts';
 import { version } from '../../version.ts';
-import type { NodeContext } from '../context/node-context.ts';
-import type { ServerContext } from '../context/server-context.ts';
 
 /** The source of diagnostics, which each kind of node implements. */
 export interface ReportingNode {

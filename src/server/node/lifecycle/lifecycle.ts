@@ -4,6 +4,8 @@ import { DcacheError, defaultLimits, type ServingMonitor } from '#protocol/comma
 import { RaftError } from '#raft';
 import { SerfError } from '#serf';
 import type { ApiServer } from '../../api/api-server.ts';
+import type { NodeContext } from '../../api/context/node-context.ts';
+import type { ServerContext } from '../../api/context/server-context.ts';
 import { InputGuard } from '../../config/security/input-guard.ts';
 import { Security } from '../../config/security/security.ts';
 import { resolveOptions, type ServerOptions } from '../../config/settings/options.ts';
@@ -13,8 +15,6 @@ import { SlowLog } from '../../observe/slow-log.ts';
 import { withoutRepeatedStacks } from '../../observe/stack-filter.ts';
 import { Tracing } from '../../observe/tracing.ts';
 import type { RequestGate } from '../../serving/request-gate.ts';
-import type { NodeContext } from '../context/node-context.ts';
-import type { ServerContext } from '../context/server-context.ts';
 import { describeTakenPorts } from './taken-ports.ts';
 
 /**

@@ -16,10 +16,10 @@ import type { LibrariesListener, RespCache, Transact } from '#redis';
 import type { Bounds, ChangeListener, Find, FindView } from '#state';
 import { CacheStateMachine, unlessExpired, viewIn } from '#state';
 import { type EvictionPolicy, latestEvictionVersion, type Store } from '#store';
-import { firstRevisionOf, newClusterId } from '../../replica/log/cluster-id.ts';
-import { ValueReader } from '../../replica/value-reader.ts';
+import { firstRevisionOf, newClusterId } from '../../log/cluster-id.ts';
 import { ChangeFeed } from '../../replica/watch/change-feed.ts';
 import type { RequestTarget } from '../../serving/request-gate.ts';
+import { ValueReader } from '../../serving/value-reader.ts';
 
 /** Interval at which expired entries are removed, in milliseconds. */
 const expiryIntervalMs = 100;

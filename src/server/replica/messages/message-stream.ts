@@ -3,7 +3,7 @@ import { type Clock, equalBytes, pause } from '#base';
 import type { RespStream, StreamListener } from '#redis';
 import { ForwardFrame } from '../../cluster/peers/forwarder.ts';
 import type { Peers } from '../../cluster/peers/peers.ts';
-import type { RaftReplicatedLog } from '../log/replicated-log.ts';
+import type { RaftReplicatedLog } from '../../log/replicated-log.ts';
 import { Backlog, type Batch, isLater, isSamePosition, type Position, type Slice } from './backlog.ts';
 import { Sequencer, type StreamMembers } from './sequencer.ts';
 import {

@@ -3,7 +3,7 @@ import { type Clock, hostLimits, pause, TextMap } from '#base';
 import { type Command, DcacheError, type Found, type ReadOptions } from '#protocol/commands';
 import type { StoreReadOptions } from '#redis';
 import { asValue, changedKeysOf, nameOf } from '#state';
-import type { Admission } from '../log/write-batcher.ts';
+import type { Admission } from '../../log/write-batcher.ts';
 import { NearCache, type NearConnection } from './near-cache.ts';
 
 /**

@@ -4,8 +4,8 @@ import { fromUtf8, SeededRandom, utf8 } from '#base';
 import { CommandType, DcacheError, type NearCacheRequest, type NearCacheResponse, type Reply } from '#protocol';
 import { del, Machine, set } from '#state/testing';
 import { HandClock, seedCount } from '#testing';
-import { LogTime } from '../log/log-time.ts';
-import { WriteBatcher } from '../log/write-batcher.ts';
+import { LogTime } from '../../log/log-time.ts';
+import { WriteBatcher } from '../../log/write-batcher.ts';
 import type { NearCache } from './near-cache.ts';
 import { NearCaches } from './near-caches.ts';
 

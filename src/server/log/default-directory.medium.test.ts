@@ -6,7 +6,7 @@ import { temporaryDirectory } from '#testing';
 
 // The default directory is chosen when its module loads.
 process.env['TMPDIR'] = temporaryDirectory('dcache-default-');
-const { defaultDataDir: dataDir } = await import('../../config/settings/table.ts');
+const { defaultDataDir: dataDir } = await import('../config/settings/table.ts');
 const { LocalLog } = await import('./local-log.ts');
 
 test('a node stores nothing in a default data directory that another user has created', {

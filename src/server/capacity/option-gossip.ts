@@ -1,5 +1,5 @@
 import { hostLimits } from '#base';
-import { announcementOf } from '../../cluster/gossip/announcement.ts';
+import { announcementOf } from '../cluster/gossip/announcement.ts';
 import type { CapacityContext } from './capacity-context.ts';
 import { type SettingValues, settingNames } from './option-record.ts';
 import { establishedAfterMs, type MemberOptions } from './settings-rule.ts';

@@ -1,6 +1,6 @@
 import { currentHost, type Host, type Logger, limitsFor, settingName } from '#base';
 import type { Bounds } from '#state';
-import type { ResolvedOptions } from '../settings/options.ts';
+import type { ResolvedOptions } from '../config/settings/options.ts';
 
 type Options = Pick<ResolvedOptions, 'id' | 'asked'> &
   Partial<Pick<ResolvedOptions, 'applyMaxBytes' | 'followsOptions'>>;

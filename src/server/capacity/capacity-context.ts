@@ -1,7 +1,7 @@
 import type { Clock, Logger } from '#base';
-import type { LocalNode } from '../../cluster/local-node.ts';
-import type { Replica } from '../../replica/replica.ts';
-import type { ResolvedOptions } from '../settings/options.ts';
+import type { LocalNode } from '../cluster/local-node.ts';
+import type { ResolvedOptions } from '../config/settings/options.ts';
+import type { Replica } from '../replica/replica.ts';
 
 /** The node's components that capacity management uses. */
 export interface CapacityContext {

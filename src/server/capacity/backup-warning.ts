@@ -1,6 +1,6 @@
 import { statSync } from 'node:fs';
 import { type Logger, settingName } from '#base';
-import type { ResolvedOptions } from '../settings/options.ts';
+import type { ResolvedOptions } from '../config/settings/options.ts';
 import { formatMib } from './fill-warning.ts';
 
 type Options = Pick<ResolvedOptions, 'backup' | 'dataDir'>;

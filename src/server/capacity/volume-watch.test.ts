@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { silentLogger } from '#base';
 import { CacheStateMachine } from '#state';
 import { HandClock } from '#testing';
-import type { Volume } from '../../replica/log/volume.ts';
+import type { Volume } from '../log/volume.ts';
 import type { CapacityContext } from './capacity-context.ts';
 import { VolumeWatch } from './volume-watch.ts';
 

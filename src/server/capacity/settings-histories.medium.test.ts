@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isFullRun } from '#testing';
-import { SettingsModel, type Setup } from '../../test/settings-model.ts';
+import { SettingsModel, type Setup } from '../test/settings-model.ts';
 import type { SettingValues } from './option-record.ts';
 
 const depth = isFullRun ? 4 : 3;

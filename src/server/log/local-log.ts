@@ -23,9 +23,9 @@ import {
   replaceFile,
 } from '#raft';
 import type { RespDisk } from '#redis';
-import { hideFromProjectTools } from '../../config/project-files.ts';
-import { nameFile, parseNameFile } from '../../config/settings/stored-name.ts';
-import { defaultDataDir } from '../../config/settings/table.ts';
+import { hideFromProjectTools } from '../config/project-files.ts';
+import { nameFile, parseNameFile } from '../config/settings/stored-name.ts';
+import { defaultDataDir } from '../config/settings/table.ts';
 import { newRaftId } from './cluster-id.ts';
 import { withoutSyncs } from './unsynced-files.ts';
 import { createFreeSpaceReader, segmentBytesFor, Volume } from './volume.ts';

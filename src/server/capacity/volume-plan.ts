@@ -3,7 +3,7 @@
  * is the cap that disk space imposes on the memory limit.
  */
 
-import type { VolumeSpace } from '../../replica/log/volume.ts';
+import type { VolumeSpace } from '../log/volume.ts';
 
 /** The ceiling is raised only if the new ceiling would exceed the current memory limit by more than this factor. */
 const minRaiseFactor = 1.1;

@@ -1,5 +1,5 @@
 import { canBeFull } from '#store';
-import type { Volume, VolumeSpace } from '../../replica/log/volume.ts';
+import type { Volume, VolumeSpace } from '../log/volume.ts';
 import { BackupWarning } from './backup-warning.ts';
 import type { CapacityContext } from './capacity-context.ts';
 import { FillWarning } from './fill-warning.ts';

@@ -4,8 +4,8 @@ import { silentLogger } from '#base';
 import { CommandType, encodeLogEntry } from '#protocol';
 import { type Bounds, CacheStateMachine } from '#state';
 import { freePort, until } from '#testing';
-import { Server } from '../../node/server.ts';
-import type { ServerOptions } from '../settings/options.ts';
+import type { ServerOptions } from '../config/settings/options.ts';
+import { Server } from '../node/server.ts';
 import { LimitWarnings } from './limit-warnings.ts';
 
 const founded = { maxBytes: 64 * 2 ** 20, eviction: 'none' } as const;

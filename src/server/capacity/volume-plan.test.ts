@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { segmentBytesFor } from '../../replica/log/volume.ts';
+import { segmentBytesFor } from '../log/volume.ts';
 import { defaultBytesFor, planVolume, type VolumeFacts } from './volume-plan.ts';
 
 const mib = 1_048_576;
