@@ -24,6 +24,8 @@ export class PipelineLimit {
   /** Call when a connection starts or stops pipelining. Closed connections count too, because their writes still run. */
   notePipeline(isActive: boolean): void {
     this.#pipelineCount += isActive ? 1 : -1;
+    // No backlog is left. An idle node finishes no commands, so it would otherwise keep a low limit indefinitely.
+    if (this.#pipelineCount === 0) this.#total = Number.POSITIVE_INFINITY;
   }
 
   /** Call when a client has given up on a backlog. */

@@ -125,19 +125,25 @@ test('each group of a pipeline begins a new wait, until the client has left', as
 
 const increments = (count: number): string[] => Array<string>(count).fill('INCR a');
 
-/** Lets a client act on a new node, and returns the depth of the next pipeline. */
+/** Lets a client act on a new node, and returns the depth to which it has lowered the limit. */
 async function depthAfter(act: (client: HandSocket, node: HandNode) => Promise<unknown>): Promise<number> {
   const node = new HandNode();
+  const limit = node.server.resources.pipelineLimit;
+  const halve = limit.halve.bind(limit);
+  let { depth } = limit;
+  limit.halve = () => {
+    halve();
+    depth = limit.depth;
+  };
   await act(node.connect(), node);
   await turn(2);
   await node.commitAll();
-  await node.connect().send(...increments(2));
-  return node.server.resources.pipelineLimit.depth;
+  return depth;
 }
 
 test('a client that leaves a backlog after waiting for a second halves the pipelines, and its writes still run', async () => {
   for (const [waitMs, count, expected] of [
-    [1_000, 16, 129],
+    [1_000, 16, 128],
     [999, 16, 256],
     [1_000, 7, 256],
   ] as const) {
@@ -152,6 +158,23 @@ test('a client that leaves a backlog after waiting for a second halves the pipel
   }
 });
 
+test('the limit grows while a backlog runs, and ends with the last backlog', async () => {
+  const node = new HandNode();
+  const limit = node.server.resources.pipelineLimit;
+  const { send, socket } = node.connect();
+  await send(...increments(64));
+  node.clock.pass(1_000);
+  socket.push(null);
+  await turn(2);
+  const lowered = limit.depth;
+  await node.commit();
+  await node.commit();
+  const grown = limit.depth;
+  await node.commitAll();
+  await node.connect().send(...increments(2));
+  assert.deepEqual([lowered, grown, limit.depth], [128, 130, 256]);
+});
+
 test('a reset after a late reply counts as a timeout, unless the client has never waited for a reply', async () => {
   const resetAfter = (handshake: boolean, waitMs: number) =>
     depthAfter(async ({ send, socket }, node) => {
@@ -163,7 +186,7 @@ test('a reset after a late reply counts as a timeout, unless the client has neve
     });
   assert.deepEqual(
     [await resetAfter(true, 1_000), await resetAfter(true, 999), await resetAfter(false, 1_000)],
-    [147, 256, 256],
+    [128, 256, 256],
   );
 });
 
