@@ -87,6 +87,14 @@ test('an outage is not local if the network has returned between two polls', asy
   }
 });
 
+test('the failed probes of an earlier outage do not make a new one local', async () => {
+  const others: Voter[] = ['unreachable', 'unreachable'];
+  const isLocal = leaderless(others);
+  assert.equal(await isLocal(2), true);
+  others.fill('stopped');
+  assert.equal(isLocal.outage.poll(1), false);
+});
+
 test('after a partition, a node has two seconds to find the leader that the others report', async () => {
   const clock = new HandClock();
   const others: Voter[] = ['unreachable', 'unreachable'];
