@@ -70,7 +70,7 @@ export const changeBugs = [
     isSlow: true,
     story: 'a near cache keeps its entries when its watch reports missing changes',
     file: 'client/near/near-watch.ts',
-    edits: [['isCompacted || ', '']],
+    edits: [['hasGap || ', '']],
   },
   {
     name: 'keeps-a-late-answer',

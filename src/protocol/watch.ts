@@ -22,12 +22,12 @@ export interface WatchedChange {
 }
 
 /** A batch of changes delivered to a watch. */
-export interface WatchedNews {
+export interface WatchUpdate {
   readonly changes: readonly WatchedChange[];
   /** The position after these changes and any skipped changes to unwatched keys. */
   readonly position: string;
   /** Whether changes before `position` are missing, so that the client must read its keys again. */
-  readonly isCompacted: boolean;
+  readonly hasGap: boolean;
 }
 
 /** The watched keys: a list, or all keys with a prefix. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { getEventListeners, once } from 'node:events';
 import { test } from 'node:test';
-import { v1WatchResponse, type WatchedNews } from '#protocol';
+import { v1WatchResponse, type WatchUpdate } from '#protocol';
 import { HandClock, turn } from '#testing';
 import { AttemptError } from '../connection/link.ts';
 import type { ServerLink, Servers } from '../connection/servers.ts';
@@ -31,8 +31,8 @@ function serversThat(
       if (code !== undefined)
         throw new AttemptError({ kind: 'final', isLinkDown: false, error: new ClientError(code, 'refused') });
       asked.push(position);
-      const news: WatchedNews = { changes: [], position: `${asked.length}`, isCompacted: false };
-      yield v1WatchResponse(news);
+      const update: WatchUpdate = { changes: [], position: `${asked.length}`, hasGap: false };
+      yield v1WatchResponse(update);
       throw unavailable;
     },
   };
@@ -90,8 +90,8 @@ test('after the cluster was founded again, a watch reports missing changes until
     (attempt) => (attempt === 2 ? 'bad-argument' : undefined),
   );
   const told: [string, boolean][] = [];
-  for await (const { position, isCompacted } of watchUpdates(servers, all, '', undefined, new HandClock())) {
-    told.push([position, isCompacted]);
+  for await (const { position, hasGap } of watchUpdates(servers, all, '', undefined, new HandClock())) {
+    told.push([position, hasGap]);
     if (told.length === 4) break;
   }
   // The caller may read the values of the new cluster before the watch has started there.
@@ -124,7 +124,7 @@ test('a watch reports an overdue message, and resumes elsewhere when the client 
       return () => overdue--;
     },
     async *download(_method: unknown, _request: unknown, signal: AbortSignal) {
-      yield v1WatchResponse({ changes: [], position: 'last', isCompacted: false });
+      yield v1WatchResponse({ changes: [], position: 'last', hasGap: false });
       await once(signal, 'abort');
       throw unavailable;
     },

@@ -4,8 +4,8 @@ import {
   fromV1WatchResponse,
   v1WatchRequest,
   type WatchedChange,
-  type WatchedNews,
   type WatchFilter,
+  type WatchUpdate,
 } from '#protocol';
 import { AttemptError } from '../connection/link.ts';
 import type { ServerLink, Servers } from '../connection/servers.ts';
@@ -92,8 +92,8 @@ async function* changes(
   onStart: ((position: string) => void) | undefined,
 ): AsyncGenerator<Change, void, undefined> {
   let hasStarted = false;
-  for await (const { changes: batch, position, isCompacted } of watchUpdates(caller, filter, startPosition, signal)) {
-    if (isCompacted) yield { kind: 'compacted', key: new Uint8Array(), revision: 0, position };
+  for await (const { changes: batch, position, hasGap } of watchUpdates(caller, filter, startPosition, signal)) {
+    if (hasGap) yield { kind: 'compacted', key: new Uint8Array(), revision: 0, position };
     if (!hasStarted) onStart?.(position);
     hasStarted = true;
     yield* batch;
@@ -110,7 +110,7 @@ export async function* watchUpdates(
   startPosition: string,
   signal: AbortSignal | undefined,
   clock: Clock = realClock,
-): AsyncGenerator<WatchedNews, void, undefined> {
+): AsyncGenerator<WatchUpdate, void, undefined> {
   let position = startPosition;
   let hasStarted = false;
   /** Whether the next message comes from a different cluster than the previous message. */
@@ -126,7 +126,7 @@ export async function* watchUpdates(
         hasStarted = true;
         backoffMs = initialBackoffMs;
         // Report a new cluster as a compaction, because anything the caller read earlier may be stale.
-        yield isNewCluster ? { ...update, isCompacted: true } : update;
+        yield isNewCluster ? { ...update, hasGap: true } : update;
         isNewCluster = false;
       }
     } catch (error) {
@@ -148,7 +148,7 @@ export async function* watchUpdates(
         if (isFromEarlierCluster) {
           position = '';
           isNewCluster = true;
-          yield { changes: [], position, isCompacted: true };
+          yield { changes: [], position, hasGap: true };
         }
       }
     }
@@ -164,7 +164,7 @@ async function* watchServer(
   position: string,
   signal: AbortSignal | undefined,
   clock: Clock,
-): AsyncGenerator<WatchedNews, void, undefined> {
+): AsyncGenerator<WatchUpdate, void, undefined> {
   const silence = new AbortController();
   const ending = AbortSignal.any([silence.signal, signal, link.moving].filter((one) => one !== undefined));
   const responses = link.download(cacheServiceV1.watch, v1WatchRequest(filter, position), ending);

@@ -1,4 +1,4 @@
-import type { WatchedNews } from '#protocol';
+import type { WatchUpdate } from '#protocol';
 import type { NearCache } from './near.ts';
 import { nameOf } from './near-store.ts';
 
@@ -9,10 +9,10 @@ import { nameOf } from './near-store.ts';
 export const silenceMs = 5_000;
 
 /** Updates a near cache with the changes of a watch, until the watch ends. */
-export async function followWatch(near: NearCache, updates: AsyncIterable<WatchedNews>): Promise<void> {
-  for await (const { changes, isCompacted } of updates) {
+export async function followWatch(near: NearCache, updates: AsyncIterable<WatchUpdate>): Promise<void> {
+  for await (const { changes, hasGap } of updates) {
     // Changes may be missing after a compaction or a long silence, so no cached value can be trusted.
-    if (isCompacted || !near.isFresh) near.forgetAll();
+    if (hasGap || !near.isFresh) near.forgetAll();
     for (const { kind, key, revision } of changes) {
       if (kind === 'clear') near.forgetAll();
       // Drop cached values older than the change. An expiry or eviction has the revision of the removed entry itself,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { realClock, utf8 } from '#base';
-import type { EntryView, WatchedChange, WatchedNews } from '#protocol';
+import type { EntryView, WatchedChange, WatchUpdate } from '#protocol';
 import { HandClock, turn, until } from '#testing';
 import { NearCache, now, type ReadResult } from './near.ts';
 import { followWatch, silenceMs } from './near-watch.ts';
@@ -10,21 +10,21 @@ import { followWatch, silenceMs } from './near-watch.ts';
 class Told {
   readonly near: NearCache;
   watches = 0;
-  #say: (news: WatchedNews | Error) => void = () => {};
+  #say: (update: WatchUpdate | Error) => void = () => {};
 
   constructor() {
     this.near = new NearCache({ maxBytes: 100_000 }, (near, signal) => followWatch(near, this.#watch(signal)));
   }
 
-  async *#watch(signal: AbortSignal): AsyncGenerator<WatchedNews> {
+  async *#watch(signal: AbortSignal): AsyncGenerator<WatchUpdate> {
     this.watches++;
     signal.addEventListener('abort', () => this.#say(new Error('over')), { once: true });
     for (;;) {
-      const news = await new Promise<WatchedNews | Error>((resolve) => {
+      const update = await new Promise<WatchUpdate | Error>((resolve) => {
         this.#say = resolve;
       });
-      if (news instanceof Error) throw news;
-      yield news;
+      if (update instanceof Error) throw update;
+      yield update;
     }
   }
 
@@ -37,12 +37,12 @@ class Told {
 
   async tell(kind?: WatchedChange['kind'], key = '', revision = 0): Promise<void> {
     const changes = kind ? [{ kind, key: utf8(key), revision, position: 'p' }] : [];
-    this.#say({ changes, position: 'p', isCompacted: false });
+    this.#say({ changes, position: 'p', hasGap: false });
     await turn();
   }
 
-  async say(news: WatchedNews | Error): Promise<void> {
-    this.#say(news);
+  async say(update: WatchUpdate | Error): Promise<void> {
+    this.#say(update);
     await turn();
   }
 
@@ -84,7 +84,7 @@ test('a read value is cached until it changes, but only after the watch has star
   await told.tell('clear');
   assert.equal(told.revision('a'), undefined);
   await told.read('a', 7);
-  await told.say({ changes: [], position: 'p', isCompacted: true });
+  await told.say({ changes: [], position: 'p', hasGap: true });
   assert.equal(told.revision('a'), undefined);
   told.near.stop();
 });

@@ -6,7 +6,7 @@ import {
   type WatchResponse,
   WatchResponseSchema,
 } from '../gen/dcache/v1/cache_pb.ts';
-import type { WatchedKind, WatchedNews, WatchFilter } from '../watch.ts';
+import type { WatchedKind, WatchFilter, WatchUpdate } from '../watch.ts';
 
 const wireKinds: Readonly<Record<WatchedKind, ChangeKind>> = {
   set: ChangeKind.SET,
@@ -25,16 +25,16 @@ export function v1WatchRequest(filter: WatchFilter, position: string): WatchRequ
   });
 }
 
-export function v1WatchResponse({ changes, position, isCompacted }: WatchedNews): WatchResponse {
+export function v1WatchResponse({ changes, position, hasGap }: WatchUpdate): WatchResponse {
   return create(WatchResponseSchema, {
     changes: changes.map((change) => ({ ...change, kind: wireKinds[change.kind], revision: BigInt(change.revision) })),
     position,
-    compacted: isCompacted,
+    compacted: hasGap,
   });
 }
 
 /** Decodes a watch response. An unknown change kind from a newer version becomes `set`, so clients reread the key. */
-export function fromV1WatchResponse({ changes, position, compacted }: WatchResponse): WatchedNews {
+export function fromV1WatchResponse({ changes, position, compacted }: WatchResponse): WatchUpdate {
   return {
     changes: changes.map((change) => ({
       kind: kindsByNumber.get(change.kind) ?? 'set',
@@ -43,6 +43,6 @@ export function fromV1WatchResponse({ changes, position, compacted }: WatchRespo
       position: change.position,
     })),
     position,
-    isCompacted: compacted,
+    hasGap: compacted,
   };
 }

@@ -1,5 +1,5 @@
 import { ClientError, type Servers, watchUpdates } from '#client/simulation';
-import type { WatchedNews, WatchFilter } from '#protocol';
+import type { WatchFilter, WatchUpdate } from '#protocol';
 import { isBefore, type Position, parsePosition } from '#server/simulation';
 import type { VirtualProcess } from '../platform/process.ts';
 import { Violation } from '../violation.ts';
@@ -56,13 +56,13 @@ export class Watcher {
 
   async #watch(servers: Servers, process: VirtualProcess, read: ReadRevisions, signal: AbortSignal): Promise<void> {
     let { position, held } = this.#kept;
-    for await (const news of watchUpdates(servers, this.#filter, position, signal, process.clock)) {
-      this.#check(positionOf(position), news);
-      if (position === '' || news.isCompacted) held = await this.#read(read);
+    for await (const update of watchUpdates(servers, this.#filter, position, signal, process.clock)) {
+      this.#check(positionOf(position), update);
+      if (position === '' || update.hasGap) held = await this.#read(read);
       if (process.isEnded) return;
       held = new Map(held);
-      for (const change of news.changes) apply(held, change);
-      ({ position } = news);
+      for (const change of update.changes) apply(held, change);
+      ({ position } = update);
       this.#kept = { position, held };
     }
   }
@@ -82,10 +82,10 @@ export class Watcher {
     return new Map(keys.map((key, at) => [key, revisions[at]!] as const).filter(([, revision]) => revision > 0));
   }
 
-  #check(from: Position | undefined, { changes, position, isCompacted }: WatchedNews): void {
+  #check(from: Position | undefined, { changes, position, hasGap }: WatchUpdate): void {
     const to = positionOf(position)!;
     if (from && isBefore(to, from)) this.#fail(`is taken back from ${from.index}-${from.count} to ${position}`);
-    if (isCompacted) {
+    if (hasGap) {
       this.#counted('watch compacted');
       if (changes.length > 0) this.#fail('is told changes with the word that some are missing');
       return;
@@ -114,7 +114,7 @@ export class Watcher {
   }
 }
 
-type Told = WatchedNews['changes'][number];
+type Told = WatchUpdate['changes'][number];
 
 function isSame({ kind, key, revision, position }: Told, known: KnownChange): boolean {
   const { index, count } = positionOf(position)!;

@@ -1,6 +1,6 @@
 import type { Logger } from '#base';
 import type { StreamCall } from '#grpc';
-import { type cacheServiceV1, type Limits, v1WatchResponse, type WatchedNews, watchFilter } from '#protocol';
+import { type cacheServiceV1, type Limits, v1WatchResponse, type WatchUpdate, watchFilter } from '#protocol';
 import type { OpenWatch, WatchSource } from '../../replica/watch/watch-service.ts';
 import { toServiceError } from './unary.ts';
 
@@ -12,7 +12,7 @@ export function watchCall(watches: WatchSource, limits: Limits, logger: Logger):
     const { prefix, keys, position } = call.request as WatchRequest;
     let watch: OpenWatch | undefined;
     // Sends one message at a time, so that a client that does not read needs little memory.
-    const send = (update: WatchedNews): Promise<void> =>
+    const send = (update: WatchUpdate): Promise<void> =>
       new Promise((resolve) => void call.write(v1WatchResponse(update), () => resolve()));
     const run = async (): Promise<void> => {
       watch = await watches.open(watchFilter(prefix, keys, limits), position, call.connection);

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import type { Writable } from 'node:stream';
-import { encodeKey, type HttpKeysRequest, toDcacheError, type WatchedNews } from '#protocol/commands';
+import { encodeKey, type HttpKeysRequest, toDcacheError, type WatchUpdate } from '#protocol/commands';
 import type { WatchSource } from '../../replica/watch/watch-service.ts';
 import type { HttpExchange, ResponseHeaders } from './exchange.ts';
 
@@ -50,13 +50,13 @@ export async function serveWatch(
   }
 }
 
-function toEvents({ changes, position, isCompacted }: WatchedNews): string {
+function toEvents({ changes, position, hasGap }: WatchUpdate): string {
   const events = changes.map(({ kind, key, revision, position: eventId }) => {
     const data = { kind, ...(kind === 'clear' ? {} : { key: encodeKey(key) }), revision };
     return `id: ${eventId}\ndata: ${JSON.stringify(data)}\n\n`;
   });
   // `compacted` tells the client that it has missed changes. The final `id` line below completes this event.
-  if (isCompacted) events.push(`event: compacted\ndata: {"kind":"compacted"}\n`);
+  if (hasGap) events.push(`event: compacted\ndata: {"kind":"compacted"}\n`);
   // A message without data raises no event, but the browser remembers its ID. It also keeps the connection alive.
   return `${events.join('')}id: ${position}\n\n`;
 }

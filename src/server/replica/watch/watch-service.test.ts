@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fromUtf8, utf8 } from '#base';
-import type { DcacheError, WatchedNews } from '#protocol';
+import type { DcacheError, WatchUpdate } from '#protocol';
 import { set } from '#state/testing';
 import { turn, until } from '#testing';
 import { cluster, Watched } from '../../test/watched.ts';
@@ -10,28 +10,28 @@ import { type OpenWatch, progressIntervalMs } from './watch-service.ts';
 const all = { prefix: new Uint8Array() };
 
 /** Records all messages of a watch. */
-function listen(watch: OpenWatch): { readonly news: WatchedNews[]; readonly run: Promise<void>; keys(): string[] } {
-  const news: WatchedNews[] = [];
-  const run = watch.run(async (one) => void news.push(one));
+function listen(watch: OpenWatch): { readonly updates: WatchUpdate[]; readonly run: Promise<void>; keys(): string[] } {
+  const updates: WatchUpdate[] = [];
+  const run = watch.run(async (one) => void updates.push(one));
   run.catch(() => {});
-  return { news, run, keys: () => news.flatMap(({ changes }) => changes.map(({ key }) => fromUtf8(key))) };
+  return { updates, run, keys: () => updates.flatMap(({ changes }) => changes.map(({ key }) => fromUtf8(key))) };
 }
 
 test('a watch first reports its start position, then each change, and its position at intervals', async () => {
   const { machine, service, clock } = new Watched();
   machine.applyAt(1, set('a', '1'));
   const watch = await service.open({ prefix: utf8('a') }, undefined);
-  const { news, run } = listen(watch);
-  await until('the first position', () => news.length === 1);
-  assert.deepEqual(news[0], { changes: [], position: `${cluster}-1`, isCompacted: false });
+  const { updates, run } = listen(watch);
+  await until('the first position', () => updates.length === 1);
+  assert.deepEqual(updates[0], { changes: [], position: `${cluster}-1`, hasGap: false });
   machine.applyAt(2, set('b', '1'), set('ab', '1'));
-  await until('the change', () => news.length === 2);
+  await until('the change', () => updates.length === 2);
   const change = { kind: 'set', key: utf8('ab'), revision: 3, position: `${cluster}-2-2` };
-  assert.deepEqual(news[1]!.changes, [change]);
+  assert.deepEqual(updates[1]!.changes, [change]);
   machine.applyAt(3, set('b', '1'));
   clock.pass(progressIntervalMs);
-  await until('the position', () => news.length === 3);
-  assert.deepEqual(news[2], { changes: [], position: `${cluster}-3`, isCompacted: false });
+  await until('the position', () => updates.length === 3);
+  assert.deepEqual(updates[2], { changes: [], position: `${cluster}-3`, hasGap: false });
   watch.close();
   await run;
   assert.equal(service.size, 0);
@@ -67,9 +67,9 @@ test('a client that does not read is informed about missing changes, and delays 
   const { machine, service } = new Watched();
   const slow = await service.open(all, undefined);
   let take = (): void => {};
-  const news: WatchedNews[] = [];
+  const updates: WatchUpdate[] = [];
   slow.run((one) => {
-    news.push(one);
+    updates.push(one);
     return new Promise((resolve) => {
       take = resolve;
     });
@@ -80,16 +80,16 @@ test('a client that does not read is informed about missing changes, and delays 
     await turn();
   }
   await until('all of them', () => quick.keys().length === 60);
-  assert.ok(quick.news.every(({ isCompacted }) => !isCompacted));
-  assert.equal(news.length, 1);
-  while (news.length < 2 || !news.at(-1)!.isCompacted) {
+  assert.ok(quick.updates.every(({ hasGap }) => !hasGap));
+  assert.equal(updates.length, 1);
+  while (updates.length < 2 || !updates.at(-1)!.hasGap) {
     take();
     await turn();
   }
-  assert.equal(news.at(-1)!.position, `${cluster}-60`);
+  assert.equal(updates.at(-1)!.position, `${cluster}-60`);
   machine.applyAt(61, set('next', '1'));
   take();
-  await until('it goes on', () => news.at(-1)!.changes.length === 1);
+  await until('it goes on', () => updates.at(-1)!.changes.length === 1);
 });
 
 test('a node with a hung disk ends its watches without waiting for an election', async () => {
@@ -127,7 +127,7 @@ test('a node that stops, or has had no leader for longer than an election, ends 
   await turn();
   watched.hasLeader = true;
   clock.pass(progressIntervalMs);
-  await until('an election is no reason', () => first.news.length >= 2);
+  await until('an election is no reason', () => first.updates.length >= 2);
   watched.hasLeader = false;
   clock.pass(2 * progressIntervalMs);
   await assert.rejects(first.run, { code: 'no-leader' });

@@ -4,8 +4,8 @@ import {
   type ServingMonitor,
   type WatchedChange,
   type WatchedKind,
-  type WatchedNews,
   type WatchFilter,
+  type WatchUpdate,
 } from '#protocol/commands';
 import type { ChangeKind } from '#state';
 import { formatPosition, type Position, parsePosition } from './position.ts';
@@ -161,7 +161,7 @@ export class OpenWatch {
    * Passes changes to `send` until the watch is closed, and waits each time until `send` resolves. If nothing changes,
    * it reports its position at intervals. Rejects with a `DcacheError` if this node can no longer report changes.
    */
-  async run(send: (update: WatchedNews) => Promise<void>): Promise<void> {
+  async run(send: (update: WatchUpdate) => Promise<void>): Promise<void> {
     let hasMore = false;
     while (!this.#isClosed) {
       if (this.#error) throw this.#error;
@@ -214,7 +214,7 @@ export class OpenWatch {
     });
   }
 
-  #toUpdate({ changes, position, isCompacted }: ChangeBatch): WatchedNews {
+  #toUpdate({ changes, position, hasGap }: ChangeBatch): WatchUpdate {
     const events = changes.map(
       ({ kind, key, revision, index, place }): WatchedChange => ({
         kind: watchedKinds[kind],
@@ -223,7 +223,7 @@ export class OpenWatch {
         position: formatPosition(this.#cluster, { index, count: place + 1 }),
       }),
     );
-    return { changes: events, position: formatPosition(this.#cluster, position), isCompacted };
+    return { changes: events, position: formatPosition(this.#cluster, position), hasGap };
   }
 }
 

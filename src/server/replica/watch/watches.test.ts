@@ -54,8 +54,8 @@ function takeAll(watch: Watch): { readonly told: string[]; readonly compacted: n
   const told: string[] = [];
   let compacted = 0;
   for (;;) {
-    const { changes, isCompacted, hasMore, position } = watch.take();
-    if (isCompacted) {
+    const { changes, hasGap, hasMore, position } = watch.take();
+    if (hasGap) {
       told.length = 0;
       compacted++;
     }
@@ -101,7 +101,7 @@ test('a watch reports the requested changes in order, each once, or that some ar
           if (!known) continue;
           const taken = known.watch.take();
           const expected = log.behind(known.from, known.filter);
-          if (taken.isCompacted) {
+          if (taken.hasGap) {
             compactions++;
             assert.deepEqual(taken.position, log.watches.position);
             assert.ok(isBefore(known.from, taken.position));

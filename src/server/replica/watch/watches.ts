@@ -10,7 +10,7 @@ export type WatchFilter = { readonly prefix: Uint8Array } | { readonly keys: rea
 /** The changes to the watched keys since the last call to `take`. */
 export interface ChangeBatch {
   /** Whether earlier changes were dropped. If so, data that was read before `position` may be stale. */
-  readonly isCompacted: boolean;
+  readonly hasGap: boolean;
   readonly changes: readonly Change[];
   /** The position after `changes` and any skipped changes to other keys. A watch can resume here without a gap. */
   readonly position: Position;
@@ -211,7 +211,7 @@ export class Watch {
     const hasMore = this.#queuedAddresses.length > 0 || this.#scanFrom !== undefined;
     const latestPosition = this.#watches.position;
     if (!hasMore && isBefore(this.#position, latestPosition)) this.#position = latestPosition;
-    return { isCompacted: false, changes, position: this.#position, hasMore };
+    return { hasGap: false, changes, position: this.#position, hasMore };
   }
 
   close(): void {
@@ -242,7 +242,7 @@ export class Watch {
     this.#scanFrom = undefined;
     this.#hasMissedChanges = false;
     this.#position = this.#watches.position;
-    return { isCompacted: true, changes: [], position: this.#position, hasMore: false };
+    return { hasGap: true, changes: [], position: this.#position, hasMore: false };
   }
 }
 
