@@ -145,3 +145,9 @@ test('a command without arguments does not print the rest of an unquoted passwor
   const { text } = printed(() => parseArguments(program, ['--password', 'correct', 'horse', 'battery']));
   assert.equal(text, 'dcache: too many arguments. Expected 0 arguments but got 2.\n');
 });
+
+test('shell completion offers every command', () => {
+  const { completion } = parseCommandLine(['completion', 'fish'], '1');
+  const offered = completion.match(/(?<=__fish_use_subcommand -f -a )\S+/g);
+  assert.deepEqual(offered, ['run', 'dev', 'certificate', 'config', 'completion']);
+});
