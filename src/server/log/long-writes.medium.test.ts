@@ -52,15 +52,17 @@ function leader(): {
   });
   const writeBatcher: WriteBatcher = new WriteBatcher(
     async (data) => machine.inner.apply({ data }),
-    { stamp: () => machine.nowMs } as ConstructorParameters<typeof WriteBatcher>[1],
+    { stamp: () => machine.nowMs },
     2 ** 30,
     {
-      delay: (command) => longWrites.delay(command),
+      longWrites: { delay: (command) => longWrites.delay(command), conflict: () => undefined, beforeEntry() {} },
       // The last check before a command is in the log.
-      admit: (command) => {
-        const key = 'key' in command ? fromUtf8(command.key) : 'several';
-        log.push(command.type === CommandType.prepare ? `prepare ${key}` : key);
-        return undefined;
+      near: {
+        admit: (command) => {
+          const key = 'key' in command ? fromUtf8(command.key) : 'several';
+          log.push(command.type === CommandType.prepare ? `prepare ${key}` : key);
+          return undefined;
+        },
       },
     },
   );
@@ -156,9 +158,8 @@ test('an entry with many items is announced right before it is proposed, also if
     log.push('entry');
     return machine.inner.apply({ data });
   };
-  const time = { stamp: () => machine.nowMs } as ConstructorParameters<typeof WriteBatcher>[1];
-  const beforeEntry = (commands: readonly Command[]) => longWrites.beforeEntry(commands);
-  const writeBatcher = new WriteBatcher(propose, time, 2 ** 30, { beforeEntry });
+  const time = { stamp: () => machine.nowMs };
+  const writeBatcher = new WriteBatcher(propose, time, 2 ** 30, { longWrites });
   await writeBatcher.appendComputed(() => add('few', 'a'));
   await writeBatcher.appendComputed(() => add('many', ...Array<string>(manyItems).fill('a')));
   assert.deepEqual(log, ['entry', 'busy', 'entry']);

@@ -208,7 +208,9 @@ test('a new leader appends entries only after it has applied those of earlier le
   const settled = new Promise<void>((resolve) => {
     settle = resolve;
   });
-  const commit = new WriteBatcher(log.propose, time, maxBatchBytes, { settled: () => settled });
+  const commit = new WriteBatcher(log.propose, time, maxBatchBytes, {
+    log: { isLeader: true, settled: () => settled, beforeTurn: setImmediate },
+  });
   const written = commit.append(set('a'));
   const timed = commit.appendTime();
   await turn();
@@ -307,7 +309,7 @@ test('a computed write that waits for near caches holds up no other write, and i
     state.clear = resolve;
   });
   const admit = () => ({ cleared: state.open++ === 0 ? cleared : undefined, end: () => void state.open-- });
-  const commit = new WriteBatcher(log.propose, new LogTime(new HandClock()), 1_000, { admit });
+  const commit = new WriteBatcher(log.propose, new LogTime(new HandClock()), 1_000, { near: { admit } });
   const done = commit.appendComputed(() => set(`computed ${++state.computed}`));
   await turn();
   await commit.append(set('other'));
@@ -320,11 +322,14 @@ test('a computed write that waits for near caches holds up no other write, and i
 test('a node that has lost its leadership computes nothing, and waits for none of its entries', async () => {
   const log = new FakeLog();
   log.isImmediate = false;
-  const state = { isLeader: true };
-  const commit = new WriteBatcher(log.propose, new LogTime(new HandClock()), 1_000, { isLeader: () => state.isLeader });
+  const state = { isLeader: true, settled: () => undefined, beforeTurn: setImmediate };
+  const commit = new WriteBatcher(log.propose, new LogTime(new HandClock()), 1_000, { log: state });
   void commit.append(set('never applied'));
   await turn();
-  const refused = assert.rejects(commit.appendComputed(assert.fail as never), NotAppendedError);
+  const refused = assert.rejects(
+    commit.appendComputed(() => assert.fail('the write was computed')),
+    NotAppendedError,
+  );
   await turn(3);
   state.isLeader = false;
   commit.onLeaderChange();

@@ -20,6 +20,7 @@ import {
 } from '#protocol/commands';
 import { splitBatches, totalBytes } from './batches.ts';
 import type { LogTime } from './log-time.ts';
+import type { LongWrites } from './long-writes.ts';
 import { BundledWrite, WriteBundle, type WriteOutcome } from './write-bundle.ts';
 
 /** Appends an entry. Resolves with the replies of its commands when it is applied. */
@@ -50,13 +51,24 @@ interface ComputedWrite {
   reject(error: unknown): void;
 }
 
-export interface WriteBatcherContext {
+/** The state of the log that decides when a batch is appended. */
+interface BatchedLog {
+  readonly isLeader: boolean;
   /**
    * Returns a promise that resolves when this node has applied all entries with an unknown outcome, or undefined if
    * there are none. Only then does the node know the log time and state on which to base new entries.
    */
-  readonly settled?: () => Promise<void> | undefined;
-  readonly isLeader?: () => boolean;
+  settled(): Promise<void> | undefined;
+  /** Calls a function at the end of this event loop turn. */
+  beforeTurn(run: () => void): void;
+}
+
+export interface WriteBatcherContext {
+  readonly log?: BatchedLog;
+  /** Delays long updates, which nodes compute incrementally, and the writes that must wait for them. */
+  readonly longWrites?: Pick<LongWrites, 'delay' | 'conflict' | 'beforeEntry'>;
+  /** Starts invalidating the write's keys in near caches, if necessary. */
+  readonly near?: { admit(command: Command): Admission | undefined };
   /** Throws a `DcacheError` if a member cannot read a command, or the log is sealed. */
   readonly checkAppendable?: (command: Command) => void;
   /**
@@ -65,43 +77,26 @@ export interface WriteBatcherContext {
    */
   readonly newBatchCheck?: (pendingEntries: Iterable<readonly Command[]>) => { check(command: Command): void };
   /**
-   * Returns a promise if the write is a long update, which nodes compute incrementally (see `LongWrites`), or must wait
-   * for one. It resolves to the command to try next.
-   */
-  readonly delay?: (command: Command) => Promise<Command> | undefined;
-  /** Called right before the entry with these commands is proposed. */
-  readonly beforeEntry?: (commands: readonly Command[]) => void;
-  /** Returns a promise if a computed write must wait for a long update. */
-  readonly conflict?: (command: Command) => Promise<void> | undefined;
-  /**
    * Returns a promise if the leader must confirm that it may still write after a long computation. The promise rejects
    * if the term ends. The result is kept in the meantime, because recomputing it would take just as long.
    */
   readonly confirm?: () => Promise<void> | undefined;
   /** Returns the size limit for an entry with these commands. */
   readonly maxBytes?: (commands: readonly Command[]) => number;
-  /** Starts invalidating the write's keys in near caches, if necessary. */
-  readonly admit?: (command: Command) => Admission | undefined;
   /** Returns a promise if all writes must wait, because the log is growing too fast. It never rejects. */
   readonly throttle?: (batchBytes: () => number) => Promise<void> | undefined;
-  /** Calls a function at the end of this event loop turn. */
-  readonly defer?: (run: () => void) => void;
   readonly clock?: Pick<Clock, 'monotonicMs'>;
 }
 
 const defaultContext: Required<WriteBatcherContext> = {
-  settled: () => undefined,
-  isLeader: () => true,
+  log: { isLeader: true, settled: () => undefined, beforeTurn: setImmediate },
+  longWrites: { delay: () => undefined, conflict: () => undefined, beforeEntry: () => {} },
+  near: { admit: () => undefined },
   checkAppendable: () => {},
   newBatchCheck: () => ({ check: () => {} }),
-  delay: () => undefined,
-  beforeEntry: () => {},
-  conflict: () => undefined,
   confirm: () => undefined,
   maxBytes: () => Number.POSITIVE_INFINITY,
-  admit: () => undefined,
   throttle: () => undefined,
-  defer: setImmediate,
   clock: systemClock,
 };
 
@@ -116,14 +111,14 @@ const defaultContext: Required<WriteBatcherContext> = {
  */
 export class WriteBatcher {
   readonly #propose: Propose;
-  readonly #time: LogTime;
+  readonly #time: Pick<LogTime, 'stamp'>;
   readonly #maxWaitingBytes: number;
   readonly #context: Required<WriteBatcherContext>;
   #waiting: WaitingWrite[] = [];
   #waitingBytes = 0;
   readonly #computedQueue: ComputedWrite[] = [];
   /**
-   * The commands of each proposal that has not resolved or rejected yet, in log order. `context.settled` covers the
+   * The commands of each proposal that has not resolved or rejected yet, in log order. `log.settled` covers the
    * entries whose proposal was rejected with an unknown outcome. The old tables of a `Set` would keep finished commands
    * alive until the next full garbage collection.
    */
@@ -133,7 +128,12 @@ export class WriteBatcher {
   #isScheduled = false;
   readonly #batchDelay: BatchDelay;
 
-  constructor(propose: Propose, time: LogTime, maxWaitingBytes: number, context: WriteBatcherContext = {}) {
+  constructor(
+    propose: Propose,
+    time: Pick<LogTime, 'stamp'>,
+    maxWaitingBytes: number,
+    context: WriteBatcherContext = {},
+  ) {
     this.#context = { ...defaultContext, ...context };
     this.#batchDelay = new BatchDelay(this.#context.clock);
     this.#propose = propose;
@@ -163,12 +163,12 @@ export class WriteBatcher {
     let admission: Admission | undefined;
     try {
       checkCommand(command, maxLimits);
-      const delay = this.#context.delay(command);
+      const delay = this.#context.longWrites.delay(command);
       if (delay) {
         void delay.then((next) => this.add(next === command ? write : withCommand(write, next)));
         return;
       }
-      admission = this.#context.admit(command);
+      admission = this.#context.near.admit(command);
     } catch (error) {
       write.reject(error);
       return;
@@ -200,7 +200,7 @@ export class WriteBatcher {
 
   /** Returns a promise if the next entry must wait. */
   #waitUntilAppendable(): Promise<void> | undefined {
-    return this.#pendingConfirmation?.then(() => this.#waitUntilAppendable()) ?? this.#context.settled();
+    return this.#pendingConfirmation?.then(() => this.#waitUntilAppendable()) ?? this.#context.log.settled();
   }
 
   #enqueue(write: WaitingWrite): void {
@@ -225,8 +225,8 @@ export class WriteBatcher {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
     const throttle = this.#context.throttle(() => this.#waitingBytes);
-    if (throttle) void throttle.then(() => this.#context.defer(this.#flush));
-    else this.#context.defer(this.#flush);
+    if (throttle) void throttle.then(() => this.#context.log.beforeTurn(this.#flush));
+    else this.#context.log.beforeTurn(this.#flush);
   }
 
   /** Appends the waiting writes, computed writes first. May wait another turn if more writes are expected. */
@@ -235,9 +235,9 @@ export class WriteBatcher {
     // While this is blocked, the next flush is scheduled when the last pending entry or the confirmation completes.
     const isBlocked =
       this.#pendingConfirmation !== undefined ||
-      (hasComputed && this.#pendingEntries.length > 0 && this.#context.isLeader());
+      (hasComputed && this.#pendingEntries.length > 0 && this.#context.log.isLeader);
     const requestCount = this.#computedQueue.reduce((sum, { clients }) => sum + clients(), this.#waiting.length);
-    if (!isBlocked && this.#batchDelay.tryDefer(requestCount)) return this.#context.defer(this.#flush);
+    if (!isBlocked && this.#batchDelay.tryDefer(requestCount)) return this.#context.log.beforeTurn(this.#flush);
     this.#isScheduled = false;
     if (isBlocked) return;
     if (hasComputed) this.#commitComputed();
@@ -250,7 +250,7 @@ export class WriteBatcher {
   /** Runs the queued computed writes until one of them is in the log. Each is tried at most once per call. */
   #commitComputed(): void {
     for (let remaining = this.#computedQueue.length; remaining > 0; remaining--) {
-      const isLeader = this.#context.isLeader();
+      const isLeader = this.#context.log.isLeader;
       if (isLeader && this.#pendingEntries.length > 0) return;
       const computedWrite = this.#computedQueue.shift()!;
       const { admissions } = computedWrite;
@@ -292,9 +292,9 @@ export class WriteBatcher {
     checkSizes(command, maxLimits);
     // Appends the command, or returns a promise after which the write must be computed again.
     const tryAppend = (data?: Uint8Array): Promise<void> | undefined => {
-      const conflict = this.#context.conflict(command);
+      const conflict = this.#context.longWrites.conflict(command);
       if (conflict) return conflict;
-      const admission = this.#context.admit(command);
+      const admission = this.#context.near.admit(command);
       if (admission) admissions.push(admission);
       if (admission?.cleared) return admission.cleared;
       this.#context.checkAppendable(command);
@@ -376,7 +376,7 @@ export class WriteBatcher {
     bytes: number,
     encoded?: Uint8Array,
   ): Promise<readonly Reply[]> {
-    this.#context.beforeEntry(commands);
+    this.#context.longWrites.beforeEntry(commands);
     const data = encoded ?? this.#encode(commands, stampMs, bytes);
     this.#pendingEntries.push(commands);
     try {

@@ -33,7 +33,7 @@ import { WriteWindow } from './write-window.ts';
 
 export interface RouterOptions extends ReplicaView, RequestWaitOptions {
   readonly serving: ServingMonitor;
-  readonly writeBatcher: WriteBatcher;
+  readonly writeBatcher: Pick<WriteBatcher, 'add'>;
   readonly forwarder: Forwarder;
   readonly abandonedWrites?: Pick<AbandonedWrites, 'screen' | 'holdInput'>;
   readonly gate?: Pick<FeatureGate, 'refusalOf'>;

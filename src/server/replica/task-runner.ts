@@ -7,7 +7,7 @@ import type { WriteBatcher } from '../log/write-batcher.ts';
 
 export interface TaskRunnerContext {
   readonly link: TaskLink;
-  readonly writeBatcher: WriteBatcher;
+  readonly writeBatcher: Pick<WriteBatcher, 'appendComputed'>;
   readonly log: Pick<RaftReplicatedLog, 'leaderTerm' | 'readBarrier' | 'announceBusy'>;
   readonly stateMachine: CacheStateMachine;
 }

@@ -79,9 +79,10 @@ export function createWritePath(
     log.append(data, localNode.openLog.storage.isFull && volume.freesSpace(commands));
   const isThrottled = (): boolean => log.isLeader && log.node.isThrottled;
   const writeBatcher: WriteBatcher = new WriteBatcher(propose, time, maxWaitingBytes, {
-    settled: () => log.settled(),
+    log,
+    longWrites,
+    near,
     maxBytes: (commands) => maxEntryBytes(settings.maxValueBytes, commands),
-    isLeader: () => log.isLeader,
     checkAppendable: (command) => {
       features.checkMembers(command);
       options.checkWrite?.(command);
@@ -89,13 +90,8 @@ export function createWritePath(
       if (volume.maxBytes < Number.POSITIVE_INFINITY && !log.node.isOutOfSpace) volume.check(command);
     },
     newBatchCheck: (pendingEntries) => new ApplyMemoryCheck(stateMachine.store, pendingEntries),
-    delay: (command) => longWrites.delay(command),
-    beforeEntry: (commands) => longWrites.beforeEntry(commands),
-    conflict: (command) => longWrites.conflict(command),
     confirm: () => options.confirmLease?.(),
-    admit: (command) => near.admit(command),
     throttle: (bytes) => (isThrottled() ? awaitThrottle(isThrottled, bytes, clock, requestTimeoutMs) : undefined),
-    defer: (run) => log.beforeTurn(run),
     clock,
   });
   const forwarder = new Forwarder(links, clock, requestTimeoutMs, nameOf);

@@ -32,7 +32,7 @@ export class Leader {
         }),
       new LogTime(this.clock),
       1_048_576,
-      { admit: (command) => this.near.admit(command) },
+      { near: { admit: (command) => this.near.admit(command) } },
     );
     this.near = new NearCaches({
       grantLease: () => (this.isLeader ? this.leaseMs : 0),

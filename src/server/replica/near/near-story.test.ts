@@ -66,7 +66,7 @@ async function tell(seed: number): Promise<number> {
     (data) => new Promise((resolve, reject) => void log.push({ data, resolve, reject })),
     new LogTime(clock),
     1_048_576,
-    { admit: (command) => near.admit(command) },
+    { near: { admit: (command) => near.admit(command) } },
   );
   const near = new NearCaches({
     grantLease: () => below(300),
