@@ -69,7 +69,12 @@ export const failoverBugs = [
     episode: 'disk faults',
     case: { size: '3', fault: 'hung', extent: 'all', role: 'leader' },
     file: 'server/replica/replica.ts',
-    edits: [['this.health.node.checkStuck()', 'this.health.node.checkStuck() ?? this.health.assessment.outage']],
+    edits: [
+      [
+        'this.cluster.health.node.checkStuck()',
+        'this.cluster.health.node.checkStuck() ?? this.cluster.health.assessment.outage',
+      ],
+    ],
   },
   {
     name: 'pong-from-a-stuck-node',

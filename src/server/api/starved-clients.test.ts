@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
-import { EventEmitter } from 'node:events';
-import type { Socket } from 'node:net';
+import { Socket } from 'node:net';
 import { test } from 'node:test';
 import { HandClock } from '#testing';
 import { ClientResources } from './client-resources.ts';
@@ -9,8 +8,8 @@ function fullBudget() {
   const clock = new HandClock();
   const resources = new ClientResources({ maxBytes: 1_000, clock });
   const connect = (writableLength: number) => {
-    const socket = Object.assign(new EventEmitter(), { writableLength, destroy() {} });
-    const share = resources.responseShareOf(socket as unknown as Socket);
+    const socket = Object.defineProperty(new Socket(), 'writableLength', { value: writableLength });
+    const share = resources.responseShareOf(socket);
     share.hold(600);
     return share;
   };

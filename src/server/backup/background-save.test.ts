@@ -1,19 +1,30 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
+import { silentLogger } from '#base';
 import { HandClock } from '#testing';
+import { raftStatus } from '../test/raft-status.ts';
 import { BackgroundSave } from './background-save.ts';
 import { Tasks } from './tasks.ts';
 
 /** A node whose uploads add no record. */
 function nodeIn(term: number | undefined) {
   const logged: string[] = [];
-  const logger = { error: (_: unknown, message: string) => logged.push(message) };
-  const tasks = new Tasks(new HandClock(), logger as never, () => {});
-  const log = { status: () => ({}), settled: async () => {}, readBarrier: async () => {} };
+  const logger = { ...silentLogger, error: (_: unknown, message: string) => logged.push(message) };
+  const tasks = new Tasks(new HandClock(), logger, () => {});
+  const log = { isLeader: false, status: () => raftStatus({}), settled: async () => {}, readBarrier: async () => {} };
   const replica = { log, requests: { admit: () => undefined } };
-  const context = { replica, node: { leaderTerm: () => term }, uploader: { upload: async () => false }, tasks };
-  return { save: new BackgroundSave(context as never, {} as never, { isSealed: false } as never), tasks, logged };
+  const context = {
+    replica,
+    node: { leaderTerm: () => term },
+    uploader: { checkpoint: undefined, upload: async () => false },
+    tasks,
+  };
+  return {
+    save: new BackgroundSave(context, { reportStatus: () => assert.fail('nothing was saved') }, { isSealed: false }),
+    tasks,
+    logged,
+  };
 }
 
 test('a BGSAVE that has saved nothing logs the remedy', async () => {

@@ -1,10 +1,12 @@
 import { DcacheError } from '#protocol/commands';
 import type { BackupContext } from './backup-context.ts';
-import { catchUp } from './catch-up.ts';
-import type { Handover } from './failover/handover.ts';
-import type { UploadSchedule } from './upload-schedule.ts';
+import { type CaughtUpLog, catchUp } from './catch-up.ts';
 
-type Context = Pick<BackupContext, 'replica' | 'node' | 'uploader' | 'tasks'>;
+interface Context extends Pick<BackupContext, 'tasks'> {
+  readonly replica: { readonly log: CaughtUpLog; readonly requests: { admit(): Promise<void> | undefined } };
+  readonly node: Pick<BackupContext['node'], 'leaderTerm'>;
+  readonly uploader: Pick<BackupContext['uploader'], 'checkpoint' | 'upload'>;
+}
 
 /**
  * Implements `BGSAVE`, which uploads all acknowledged writes and a snapshot. Its result is tracked separately from the
@@ -14,11 +16,11 @@ export class BackgroundSave {
   /** Whether this node's most recent snapshot upload failed. */
   hasFailed = false;
   readonly #context: Context;
-  readonly #schedule: UploadSchedule;
-  readonly #handover: Handover;
+  readonly #schedule: { reportStatus(): void };
+  readonly #handover: { readonly isSealed: boolean };
   #pendingSave: Promise<void> | undefined;
 
-  constructor(context: Context, schedule: UploadSchedule, handover: Handover) {
+  constructor(context: Context, schedule: { reportStatus(): void }, handover: { readonly isSealed: boolean }) {
     this.#context = context;
     this.#schedule = schedule;
     this.#handover = handover;

@@ -1,10 +1,12 @@
 import type { BackupContext } from './backup-context.ts';
 
+export type CaughtUpLog = Pick<BackupContext['replica']['log'], 'isLeader' | 'status' | 'settled' | 'readBarrier'>;
+
 /**
  * Waits until all committed entries are applied. A sole voter that has applied its whole log skips the read barrier,
  * because the barrier fails once the node has left its cluster.
  */
-export async function catchUp({ replica: { log } }: Pick<BackupContext, 'replica'>): Promise<void> {
+export async function catchUp({ replica: { log } }: { replica: { log: CaughtUpLog } }): Promise<void> {
   const { confState, appliedIndex, lastIndex } = log.status();
   if (log.isLeader && confState.voters.length === 1 && appliedIndex === lastIndex) return;
   await log.settled();

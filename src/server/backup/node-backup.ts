@@ -443,7 +443,7 @@ export class NodeBackup implements RespBackup {
     this.#context.changes.listen(() => {
       if (this.canVote === couldVote) return;
       couldVote = !couldVote;
-      this.#context.replica.health.update();
+      this.#context.replica.cluster.health.update();
     });
     this.#context.replica.requests.onRequest = () => this.#monitor.checkLease();
   }

@@ -1,5 +1,7 @@
 import type { ResolvedOptions } from '../config/settings/options.ts';
 
+type Settings = Pick<ResolvedOptions, 'backupIntervalMs' | 'backupMaxAgeMs' | 'backupTakeoverMs'>;
+
 /** The backup's interdependent intervals and timeouts, in milliseconds. */
 export interface Timing {
   /**
@@ -36,7 +38,7 @@ function clamp(value: number, min: number, max: number): number {
 }
 
 /** Derives all intervals and timeouts from the backup options. */
-export function timingOf({ backupIntervalMs, backupMaxAgeMs, backupTakeoverMs: takeoverMs }: ResolvedOptions): Timing {
+export function timingOf({ backupIntervalMs, backupMaxAgeMs, backupTakeoverMs: takeoverMs }: Settings): Timing {
   // A maximum age of 0 means that there is no limit.
   const uploadMs = Math.min(backupIntervalMs, backupMaxAgeMs / 2 || backupIntervalMs);
   const signalMs = takeoverMs / 4;

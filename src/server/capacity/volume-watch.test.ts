@@ -23,7 +23,7 @@ async function poll(usableMib: number, peerMib?: number, isCaughtUp = true) {
     replica: {
       serving: {},
       stateMachine: { store, eviction: 'none' },
-      volume: { update: (bytes: number) => (limits.data = bytes), refusals: 0 },
+      writes: { volume: { update: (bytes: number) => (limits.data = bytes), refusals: 0 } },
       log: {
         node: { limitLog: (bytes: number) => (limits.log = bytes) },
         status: () => ({ confState: { voters: [1, 2, 3] } }),

@@ -62,14 +62,14 @@ export class VolumeWatch {
       this.#nextMeasureAtMs = clock.monotonicMs();
       return;
     }
-    replica.volume.update(plan.gateBytes);
+    replica.writes.volume.update(plan.gateBytes);
     this.ceilingBytes = plan.ceilingBytes;
     this.#announce(plan.dataBytes);
     if (this.#volume.space) this.#backupWarning.check(facts.usableBytes, plan.dataBytes < unlimited);
     // A volume that is already too small has its own messages, and stops no writes while a majority has space.
     const isSpareDiskFull = facts.liveBytes > plan.warningBytes && plan.gateBytes === unlimited;
     if (plan.warningBytes < unlimited && !isSpareDiskFull)
-      this.#warning.check(facts.liveBytes, plan.warningBytes, replica.volume.refusals);
+      this.#warning.check(facts.liveBytes, plan.warningBytes, replica.writes.volume.refusals);
     const hasAmpleSpace = Math.min(plan.dataBytes, plan.gateBytes) === unlimited;
     this.#nextMeasureAtMs = clock.monotonicMs() + (hasAmpleSpace ? ampleSpaceIntervalMs : 0);
   }
@@ -90,7 +90,7 @@ export class VolumeWatch {
       keptBytes: canBeFull(eviction) ? undefined : store.keptBytes(),
       maxBytes,
       voterBytes,
-      hasDemand: replica.volume.hasDemand,
+      hasDemand: replica.writes.volume.hasDemand,
     };
   }
 

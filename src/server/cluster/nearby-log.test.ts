@@ -3,12 +3,13 @@ import { test } from 'node:test';
 import { ByteReader } from '#base';
 import { encodeMessages, type Message, MessageType, makeMessage } from '#raft';
 import { HandClock, turn } from '#testing';
+import { raftStatus } from '../test/raft-status.ts';
 import type { GossipMember } from './membership/membership-view.ts';
 import { NearbyLog } from './nearby-log.ts';
 import { ForwardFrame } from './peers/forwarder.ts';
 
 /** Node 9 is a learner in zone b. Node 1 leads the voters 1 to 4. */
-function make() {
+function make(supply = (): Promise<Message | 'none' | undefined> => assert.fail('entries were requested')) {
   const clock = new HandClock();
   const asked: number[] = [];
   const learned: Message[] = [];
@@ -24,11 +25,12 @@ function make() {
       id: 9,
       leader: () => 1,
       node: {
-        status: () => ({ term: 3, lastIndex: 7, lastTerm: 2, confState: { voters: [1, 2, 3, 4], ...state } }),
+        status: () => raftStatus({ voters: [1, 2, 3, 4], ...state }, { term: 3, lastIndex: 7, lastTerm: 2 }),
+        supply,
         stats: () => ({ readRounds: state.readRounds }),
         learn: (message: Message) => learned.push(message) > 0,
       },
-    } as unknown as ConstructorParameters<typeof NearbyLog>[0]['log'],
+    },
     links: {
       ensureConnected: () => true,
       sendFrame: (to, kind, payload) => {
@@ -98,11 +100,7 @@ test('the answer has the entries, or says that there are none or that this node 
     () => Promise.reject(new Error('it stops')),
   ];
   for (const supply of results) {
-    const log = { node: { supply } } as unknown as ConstructorParameters<typeof NearbyLog>[0]['log'];
-    const source = new NearbyLog({ log, clock: new HandClock() } as unknown as ConstructorParameters<
-      typeof NearbyLog
-    >[0]);
-    source.handleRequest(9, new Uint8Array(24), (kind, payload) => {
+    make(supply).nearbyLog.handleRequest(9, new Uint8Array(24), (kind, payload) => {
       assert.equal(kind, ForwardFrame.logResponse);
       answers.push(payload[0]!);
       return true;

@@ -7,7 +7,11 @@ import type { Reply } from './peers/peers.ts';
 import type { MemberLinks } from './recovery/recovery.ts';
 
 export interface NearbyLogOptions {
-  readonly log: Pick<RaftReplicatedLog, 'id' | 'leader' | 'node'>;
+  readonly log: Pick<RaftReplicatedLog, 'id' | 'leader'> & {
+    readonly node: Pick<RaftReplicatedLog['node'], 'status' | 'supply' | 'learn'> & {
+      stats(): { readonly readRounds: number };
+    };
+  };
   readonly links: MemberLinks;
   readonly membership: Pick<Membership, 'observeGossip'>;
   readonly zone: string;

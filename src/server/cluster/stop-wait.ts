@@ -14,7 +14,7 @@ const pollIntervalMs = 250;
  */
 export async function waitUntilSafeToStop(
   { settings, clock, logger }: BaseContext,
-  replica: { readonly isMember: boolean; readonly membership: Pick<Membership, 'observeVoters'> },
+  replica: { readonly isMember: boolean; readonly cluster: { membership: Pick<Membership, 'observeVoters'> } },
   localNode: Pick<LocalNode, 'announce'>,
   signal: AbortSignal,
 ): Promise<void> {
@@ -22,10 +22,10 @@ export async function waitUntilSafeToStop(
   if (inMemory || stopWaitMs === 0 || signal.aborted || !replica.isMember) return;
   localNode.announce({ isStopping: true });
   // Followers may not be connected to each other yet. This first call only serves to dial them.
-  isVoteNeeded(replica.membership.observeVoters());
+  isVoteNeeded(replica.cluster.membership.observeVoters());
   await pause(clock, pollIntervalMs, signal);
   const endMs = clock.monotonicMs() + stopWaitMs;
-  const mustWait = (): boolean => !signal.aborted && isVoteNeeded(replica.membership.observeVoters());
+  const mustWait = (): boolean => !signal.aborted && isVoteNeeded(replica.cluster.membership.observeVoters());
   if (mustWait())
     logger.warn(
       { id, ms: stopWaitMs },

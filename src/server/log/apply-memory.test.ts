@@ -10,7 +10,6 @@ import {
   type UpdateCommand,
   UpdateType,
 } from '#protocol/commands';
-import type { Store } from '#store';
 import { ApplyMemoryCheck } from './apply-memory.ts';
 
 const huge = utf8('huge');
@@ -28,7 +27,7 @@ const sizes = [
 const store = {
   peekMeta: () => ({ flags: collectionFlags(CollectionType.list) }),
   borrow: (key: Uint8Array) => ({ collection: { size: sizes.find(([name]) => equalBytes(name, key))?.[1] ?? 0 } }),
-} as unknown as Store;
+};
 
 const change = (key: Uint8Array, operation: ItemsOperation): UpdateCommand => ({
   type: CommandType.update,

@@ -13,12 +13,14 @@ import {
   UpdateType,
 } from '#protocol/commands';
 import { nameOf } from '#state';
-import type { Store } from '#store';
 
 const maxSortedElements = hostLimits().request.sortedElements;
 const limitText = `this node has enough memory to sort at most ${maxSortedElements} elements`;
 
-type StoreReader = Pick<Store, 'borrow' | 'peekMeta'>;
+interface StoreReader {
+  peekMeta(key: Uint8Array): { readonly flags: number } | undefined;
+  borrow(key: Uint8Array): { readonly collection?: { readonly size: number } | undefined } | undefined;
+}
 
 /**
  * Rejects the writes of one batch that could exhaust the heap when they are applied. Such a write must stay out of the

@@ -47,6 +47,8 @@ export interface ReplicatedLog {
   onLeaderChange(listener: () => void): () => void;
 }
 
+export type MemberLog = Pick<ReplicatedLog, 'id' | 'leader' | 'status' | 'changeMember' | 'transferLeadership'>;
+
 /**
  * Implements the log with in-process Raft. It is created before its `RaftNode`, and rejects requests until the node is
  * running.

@@ -1,13 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { systemClock } from '#base';
 import type { RaftStatus } from '#raft';
 import { turn } from '#testing';
+import { raftStatus } from '../test/raft-status.ts';
 import { createReadinessCheck, isReady } from './readiness.ts';
 
 const confState = { voters: [1, 2], learners: [3], votersOutgoing: [], learnersNext: [], autoLeave: false };
 const yes = (): boolean => true;
 const raft = (changes: Partial<RaftStatus>): RaftStatus =>
-  ({ id: 1, leader: 2, isReadable: true, commitIndex: 500, appliedIndex: 500, confState, ...changes }) as RaftStatus;
+  raftStatus(confState, { leader: 2, commitIndex: 500, appliedIndex: 500, ...changes });
 
 test('a node is ready when it is a voter with a leader and has applied all entries that it knows to be committed', () => {
   assert.equal(isReady(raft({}), false, false, yes), true);
@@ -41,15 +43,21 @@ test('a learner is ready when it has caught up, unless it will become a voter', 
 
 test('a follower that has applied all that it has is ready only after a read has succeeded in time', async () => {
   const confState = { voters: [1], learners: [2], votersOutgoing: [] };
-  const gossip = [{ raftId: 1, status: 'alive' }];
+  const voter = { name: 'n1', raftId: 1, cluster: 'c', rpcAddr: 'n1:9200', zone: '', mayVote: true };
+  const gossip = [{ ...voter, status: 'alive', sinceMs: 0, voterLimit: undefined }] as const;
   let nowMs = 0;
-  const log = { isLeader: false, readBarrier: (): Promise<unknown> => Promise.reject(new Error('timeout')) };
+  const log = { isLeader: false, readBarrier: (): Promise<void> => Promise.reject(new Error('timeout')) };
   const replica = {
     log,
-    status: () => ({ id: 2, leader: 1, isReadable: true, appliedIndex: 5, commitIndex: 5, confState }),
-    membership: { observeVoters: () => ({ selfId: 2, leader: 1, confState, gossip, ensureConnected: () => true }) },
+    status: () => raftStatus(confState, { id: 2, leader: 1, appliedIndex: 5, commitIndex: 5 }),
+    cluster: {
+      membership: {
+        isNeededAsVoter: false,
+        observeVoters: () => ({ selfId: 2, leader: 1, confState, gossip, ensureConnected: () => true }),
+      },
+    },
   };
-  const isReady = createReadinessCheck(replica as never, () => true, { monotonicMs: () => nowMs } as never);
+  const isReady = createReadinessCheck(replica, () => true, { ...systemClock, monotonicMs: () => nowMs });
   for (const readMs of [60_000, 10, 10]) {
     assert.equal(isReady(), false);
     await turn();

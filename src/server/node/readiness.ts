@@ -1,7 +1,13 @@
 import { type Clock, timeoutScale } from '#base';
 import type { RaftStatus } from '#raft';
+import type { Membership } from '../cluster/membership/membership.ts';
 import { hasDeadVoter } from '../cluster/membership/standing.ts';
 import type { Replica } from '../replica/replica.ts';
+
+interface ReadyReplica extends Pick<Replica, 'status'> {
+  readonly log: Pick<Replica['log'], 'isLeader' | 'readBarrier'>;
+  readonly cluster: { readonly membership: Pick<Membership, 'isNeededAsVoter' | 'observeVoters'> };
+}
 
 /**
  * How long a new member stays unready while it waits for the leader to demote a dead voter, which takes at most ten
@@ -15,17 +21,18 @@ const maxReadMs = 2_000 * timeoutScale;
  * Returns a stateful readiness check. A replacement node first becomes ready when the cluster can survive the next
  * failure, because a rolling deployment continues at that point (docs/design/membership.md#shutdown-and-deployments).
  */
-export function createReadinessCheck(replica: Replica, isServing: () => boolean, clock: Clock): () => boolean {
+export function createReadinessCheck(replica: ReadyReplica, isServing: () => boolean, clock: Clock): () => boolean {
   let wasReady = false;
   let caughtUpAtMs: number | undefined;
   const pollReadProbe = createReadProbe(replica, clock);
   return () => {
-    const isNeededAsVoter = (): boolean => replica.membership.isNeededAsVoter;
+    const isNeededAsVoter = (): boolean => replica.cluster.membership.isNeededAsVoter;
     if (!isReady(replica.status(), !isServing(), wasReady, isNeededAsVoter)) return false;
     if (!wasReady && !replica.log.isLeader && !pollReadProbe()) return false;
     caughtUpAtMs ??= clock.monotonicMs();
     wasReady ||=
-      clock.monotonicMs() - caughtUpAtMs >= deadVoterWaitMs || !hasDeadVoter(replica.membership.observeVoters());
+      clock.monotonicMs() - caughtUpAtMs >= deadVoterWaitMs ||
+      !hasDeadVoter(replica.cluster.membership.observeVoters());
     return wasReady;
   };
 }
@@ -35,7 +42,7 @@ export function createReadinessCheck(replica: Replica, isServing: () => boolean,
  * read in the background if none is running. A follower learns the commit index only as far as its own log reaches, so
  * its status cannot show how far it lags.
  */
-function createReadProbe({ log }: Replica, clock: Clock): () => boolean {
+function createReadProbe({ log }: ReadyReplica, clock: Clock): () => boolean {
   let state: 'idle' | 'reading' | 'passed' = 'idle';
   const read = async (): Promise<void> => {
     state = 'reading';

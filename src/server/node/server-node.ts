@@ -227,13 +227,13 @@ export class ServerNode {
       near,
       time,
       isAlive: (name) =>
-        replica.membership.observeGossip().some((peer) => peer.name === name && peer.status === 'alive'),
+        replica.cluster.membership.observeGossip().some((peer) => peer.name === name && peer.status === 'alive'),
       portOf: (name, role) => localNode.portOf(name, role),
       refusesPlainClients: context.refusesPlainClients,
       hidesAddresses: context.hidesAddresses,
       loadsOnDemand: context.loadsOnDemand,
       serving: replica.serving,
-      awaitsDisconnects: () => replica.abandonedWrites.isHolding,
+      awaitsDisconnects: () => replica.writes.abandonedWrites.isHolding,
       disk: () => (settings.inMemory ? undefined : localNode.log),
       backup,
       forceQuorum: () => member.forceQuorum(),
@@ -307,7 +307,7 @@ export class ServerNode {
     lifecycle.checkStarting();
     const { settings } = this.#nodeContext;
     member.replica.serving.start();
-    member.replica.abandonedWrites.onDown();
+    member.replica.writes.abandonedWrites.onDown();
     member.replica.serving.expectToOpen(settings.requestTimeoutMs);
     await member.localNode.setAddress(await this.#startListening(), this.apiServer.redisPorts);
     lifecycle.checkStarting();

@@ -43,7 +43,7 @@ export async function depart(
     await Promise.all([runStep('leave', () => serf.leave(), logger), backup?.finish()]);
   } else if (log?.isDurable && !leavesPermanently) {
     replica.stopTasks();
-    await replica.departure.transferLeadership();
+    await replica.cluster.departure.transferLeadership();
     await replica.messages.waitForSuccessor();
     logger.info({ id: name }, hasCluster ? 'stopping but remaining a member' : noClusterMessage);
     await backup?.finish();
@@ -57,7 +57,7 @@ export async function depart(
     await Promise.all([
       backup?.finish(),
       runStep('leave', () => serf.leave(), logger),
-      needsLeaveNotice ? replica.leaveNotices.deliver() : undefined,
+      needsLeaveNotice ? replica.cluster.leaveNotices.deliver() : undefined,
     ]);
   }
 }

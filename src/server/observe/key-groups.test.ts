@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '#base';
 import { keyIn } from '#protocol/commands';
-import { type GroupedStore, groupKeys } from './key-groups.ts';
+import { groupKeys } from './key-groups.ts';
 
 /** Returns its keys in the given order, and counts the keys that were read. */
 function storeOf(rows: readonly (readonly [name: string, bytes: number, database?: number])[]) {
@@ -11,13 +11,13 @@ function storeOf(rows: readonly (readonly [name: string, bytes: number, database
   const store = {
     read: 0,
     stats: () => ({ entries: rows.length, liveBytes: rows.reduce((sum, [, bytes]) => sum + bytes, 0) }),
-    sizeOf: (key: Uint8Array) => sizes.get(key),
+    sizeOf: (key: Uint8Array) => sizes.get(key)!,
     scanFrom(from: number, limit: number) {
       store.read = from + limit;
       return { entries: entries.slice(from, store.read), next: store.read < rows.length ? store.read : 0 };
     },
   };
-  return store as unknown as GroupedStore & { readonly read: number };
+  return store;
 }
 
 const many = Array.from({ length: 4_000 }, (_, id) =>

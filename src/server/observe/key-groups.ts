@@ -23,7 +23,10 @@ const fallbackPrefixPattern = /^[a-z]+[-_.]|^\D+/i;
 /** Captures up to three leading segments of a key, each with its trailing `:`, `/` or `|` separators. */
 const prefixPattern = /^([^:/|]*[:/|]+)([^:/|]+[:/|]+)?([^:/|]+[:/|]+)?/;
 
-export type GroupedStore = Pick<Store, 'scanFrom' | 'sizeOf' | 'stats'>;
+export interface GroupedStore extends Pick<Store, 'sizeOf'> {
+  scanFrom(cursor: number, limit: number): { readonly entries: readonly { key: Uint8Array }[]; readonly next: number };
+  stats(): { readonly entries: number; readonly liveBytes: number };
+}
 
 export interface KeyGroup {
   readonly database: number;

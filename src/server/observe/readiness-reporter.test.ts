@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { silentLogger } from '#base';
 import type { Member } from '#serf';
 import { HandClock } from '#testing';
+import type { PoolMember } from '../cluster/gossip/announcement.ts';
 import { firstWarningDelayMs, ReadinessReporter, warningIntervalMs } from './readiness-reporter.ts';
 
 interface Situation {
@@ -24,9 +25,9 @@ interface Situation {
 function make(situation: Situation) {
   const clock = new HandClock();
   const said: string[] = [];
-  const member = (name: string, status: Member['status'], cluster?: string, quorum?: string) => {
-    const tags = Object.entries({ cluster, quorum }).filter(([, value]) => value !== undefined);
-    return { name, status, tags: new Map(tags) } as unknown as Member;
+  const member = (name: string, status: PoolMember['status'], cluster?: string, quorum?: string) => {
+    const tags = Object.entries({ ...(cluster && { cluster }), ...(quorum && { quorum }) });
+    return { name, status, tags: new Map(tags) };
   };
   const { bootstrap = false, inMemory = true } = situation;
   const waiting = new ReadinessReporter({
@@ -42,13 +43,14 @@ function make(situation: Situation) {
     replica: {
       isMember: situation.isMember ?? false,
       hasLeader: situation.hasLeader ?? false,
-      quorum: { fault: situation.quorumFault },
+      cluster: { quorum: { fault: situation.quorumFault } },
       serving: {
         checkReady: () => situation.isReady ?? false,
         get isLeaving() {
           return situation.isStopping ?? false;
         },
-      } as never,
+        whyFenced: undefined,
+      },
     },
     isWaitingForBackup: () => situation.isWaitingForBackup ?? false,
     clock,

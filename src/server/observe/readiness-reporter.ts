@@ -1,5 +1,6 @@
 import { type Clock, type Logger, parseAddress, settingName } from '#base';
-import type { Member, Serf } from '#serf';
+import type { Serf } from '#serf';
+import type { Pool, PoolMember } from '../cluster/gossip/announcement.ts';
 import { announcementOf } from '../cluster/gossip/announcement.ts';
 import type { Joiner } from '../cluster/gossip/joiner.ts';
 import { lostQuorumAdvice, type QuorumWatch } from '../cluster/recovery/quorum-watch.ts';
@@ -12,13 +13,16 @@ export interface ReadinessReporterOptions {
   readonly settings: Pick<ResolvedOptions, 'id' | 'bootstrap' | 'inMemory' | 'dataDir'> &
     Partial<Pick<ResolvedOptions, 'bootstrapExpect' | 'resp'>>;
   readonly localNode: {
-    readonly serf: Pick<Serf, 'members' | 'address'>;
+    readonly serf: Pool & Pick<Serf, 'address'>;
     readonly joiner: Pick<Joiner, 'addresses' | 'fault'>;
     readonly log: (Pick<LocalLog, 'cluster'> & Partial<Pick<LocalLog, 'hasHistory'>>) | undefined;
     readonly rpcAddr?: string;
   };
-  readonly replica: Pick<Replica, 'isMember' | 'hasLeader' | 'serving'> &
-    Partial<Pick<Replica, 'log' | 'health'>> & { readonly quorum: Pick<QuorumWatch, 'fault'> };
+  readonly replica: Pick<Replica, 'isMember' | 'hasLeader'> &
+    Partial<Pick<Replica, 'log'>> & {
+      readonly cluster: { readonly quorum: Pick<QuorumWatch, 'fault'>; readonly health?: Replica['cluster']['health'] };
+      readonly serving: Pick<Replica['serving'], 'checkReady' | 'isLeaving' | 'whyFenced'>;
+    };
   /** Whether the node is restoring or on standby. The backup logs that, so nothing is reported meanwhile. */
   readonly isWaitingForBackup: () => boolean;
   readonly clock: Clock;
@@ -107,7 +111,7 @@ export class ReadinessReporter {
     const { replica } = this.#options;
     if (!replica.isMember) return 'it was removed from the cluster, and is waiting to be added again';
     if (!replica.hasLeader) return `it has no leader; ${this.#describePool()}`;
-    return replica.serving.whyFenced ?? replica.health?.node.checkStuck() ?? 'it is loading a snapshot';
+    return replica.serving.whyFenced ?? replica.cluster.health?.node.checkStuck() ?? 'it is loading a snapshot';
   }
 
   /** Describes what this node is waiting for. Returns undefined if it only has to catch up with a leader. */
@@ -116,8 +120,8 @@ export class ReadinessReporter {
     const cluster = localNode.log?.cluster;
     if (cluster === undefined)
       return `this node has not joined a cluster; ${this.#describePool()}${this.#bootstrapAdvice()}`;
-    if (replica.hasLeader) return replica.health?.node.checkStuck();
-    const { fault } = replica.quorum;
+    if (replica.hasLeader) return replica.cluster.health?.node.checkStuck();
+    const { fault } = replica.cluster.quorum;
     if (fault !== undefined) return `${fault}${this.#takeoverAdvice()}`;
     const survivors = this.#survivorNames(cluster);
     if (survivors.length > 0)
@@ -153,7 +157,7 @@ export class ReadinessReporter {
 
   /** Names up to `maxListedMembers` live members that report a permanent loss of the cluster's majority. */
   #survivorNames(cluster: string): string[] {
-    const isSurvivor = (member: Member): boolean =>
+    const isSurvivor = (member: PoolMember): boolean =>
       member.status === 'alive' && announcementOf(member).cluster === cluster && announcementOf(member).hasLostQuorum;
     return this.#otherMembers()
       .filter(isSurvivor)
@@ -161,7 +165,7 @@ export class ReadinessReporter {
       .map(({ name }) => name);
   }
 
-  #otherMembers(): Member[] {
+  #otherMembers(): PoolMember[] {
     const { settings, localNode } = this.#options;
     return localNode.serf.members().filter(({ name }) => name !== settings.id);
   }

@@ -11,10 +11,10 @@ import type { ServerStatus } from './status.ts';
 /** Summarizes the cluster's health. Returns undefined until this node knows the voters. */
 function faultToleranceOf(replica: Replica, status: RaftStatus): ServerStatus['faultTolerance'] {
   if (status.confState.voters.length === 0) return undefined;
-  const { toleratedFailures, warnings, outage, isOutOfSpace } = replica.health.assessment;
+  const { toleratedFailures, warnings, outage, isOutOfSpace } = replica.cluster.health.assessment;
   return {
     toleratedFailures,
-    lostNodes: replica.lostNodes.list(),
+    lostNodes: replica.cluster.lostNodes.list(),
     ...(warnings.length > 0 && { warnings }),
     ...(outage !== undefined && { outage }),
     ...(isOutOfSpace && { isOutOfSpace }),
@@ -23,7 +23,7 @@ function faultToleranceOf(replica: Replica, status: RaftStatus): ServerStatus['f
 
 /** Describes for the web UI how this node reacts to a lost majority (`cluster/recovery/recovery.ts`), and when it last did. */
 export function recoveryOf(
-  { stateMachine: { eviction }, quorum }: Replica,
+  { stateMachine: { eviction }, cluster: { quorum } }: Replica,
   { inMemory, backup, lostMajority }: Pick<ResolvedOptions, 'inMemory' | 'backup' | 'lostMajority'>,
   last: WriteLoss | undefined,
 ): OverviewRecovery {
@@ -54,17 +54,17 @@ export function reportOf(replica: Replica, { log, rpcAddr, serf }: LocalNode): N
     bytesOf: (database) => stateMachine.store.bytesOf(database),
     unevictableBytes: canBeFull(stateMachine.eviction) ? stateMachine.store.keptBytes() : 0,
     failedMembers: () => {
-      const alive = replica.membership.observeGossip().filter((member) => member.status === 'alive');
+      const alive = replica.cluster.membership.observeGossip().filter((member) => member.status === 'alive');
       const { voters = [], learners = [] } = status?.confState ?? {};
       return [...voters, ...learners].filter((id) => !alive.some(({ name }) => name === replica.nameOf(id)));
     },
     faultTolerance: () => status && faultToleranceOf(replica, status),
-    assessment: () => status && replica.health.assessment,
-    lostNodes: () => replica.lostNodes.list(),
-    abandonedWrites: replica.abandonedWrites.count,
+    assessment: () => status && replica.cluster.health.assessment,
+    lostNodes: () => replica.cluster.lostNodes.list(),
+    abandonedWrites: replica.writes.abandonedWrites.count,
     sessions: stateMachine.sessionCount,
     revision: stateMachine.revision,
     stampMs: stateMachine.stampMs,
-    gossip: () => new Map(replica.membership.observeGossip().map((member) => [member.name, member])),
+    gossip: () => new Map(replica.cluster.membership.observeGossip().map((member) => [member.name, member])),
   };
 }

@@ -1,6 +1,13 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { type Span, type SpanOptions, SpanStatusCode, type TracerProvider, trace } from '@opentelemetry/api';
+import {
+  INVALID_SPAN_CONTEXT,
+  type Span,
+  type SpanOptions,
+  SpanStatusCode,
+  type TracerProvider,
+  trace,
+} from '@opentelemetry/api';
 import { silentLogger } from '#base';
 import { DcacheError } from '#protocol';
 import { HandClock } from '#testing';
@@ -22,7 +29,7 @@ function provider(told: Told[]): TracerProvider {
   const startSpan = (name: string, options?: SpanOptions): Span => {
     const one: Told = { name, options };
     told.push(one);
-    const span = {
+    const span: Span = Object.assign(trace.wrapSpanContext(INVALID_SPAN_CONTEXT), {
       setAttribute: () => span,
       setStatus: ({ code }: { code: number }) => {
         one.status = code;
@@ -31,10 +38,10 @@ function provider(told: Told[]): TracerProvider {
       end: (endMs: number) => {
         one.endMs = endMs;
       },
-    };
-    return span as unknown as Span;
+    });
+    return span;
   };
-  return { getTracer: () => ({ startSpan }) as unknown as ReturnType<TracerProvider['getTracer']> };
+  return { getTracer: () => ({ startSpan, startActiveSpan: () => assert.fail('a span was made active') }) };
 }
 
 async function traced(): Promise<RequestMetrics> {

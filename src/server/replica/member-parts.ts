@@ -30,6 +30,7 @@ export interface MemberParts {
   readonly health: ClusterHealth;
   readonly localOutage: LocalOutage;
   readonly quorum: QuorumWatch;
+  /** Lets an operator continue the cluster without its lost majority. See `forced-quorum.ts`. */
   readonly forceQuorum: () => Promise<void>;
 }
 

@@ -7,22 +7,7 @@ import type { Replica } from './replica.ts';
 
 /** Dispatches a non-Raft peer frame to its component. Throws a `BytesError` if the frame kind is unknown. */
 export function handlePeerFrame(
-  {
-    writeBatcher,
-    membership,
-    departure,
-    forwarder,
-    relay,
-    recovery,
-    leaveNotices,
-    tasks,
-    log,
-    nearbyLog,
-    timeProbe,
-    messages,
-    health,
-    onBackupLookup,
-  }: Replica,
+  { log, writes, relay, tasks, timeProbe, messages, cluster, onBackupLookup }: Replica,
   from: number,
   kind: number,
   payload: Uint8Array,
@@ -33,7 +18,7 @@ export function handlePeerFrame(
     case ForwardFrame.request:
       // A large write can block this leader for a while. Warn the followers, so that they start no election.
       if (payload.length >= largeEntryBytes) log.announceBusy();
-      handleForwarded(payload, (commands) => writeBatcher.appendAll(commands)).then(
+      handleForwarded(payload, (commands) => writes.writeBatcher.appendAll(commands)).then(
         (response) => {
           // Update the follower immediately: the client may read next, which requires these writes to be applied there.
           log.hurry(from);
@@ -43,16 +28,16 @@ export function handlePeerFrame(
       );
       return;
     case ForwardFrame.response:
-      forwarder.receive(from, payload);
+      writes.forwarder.receive(from, payload);
       return;
     case ForwardFrame.leaveRequest:
-      membership.remove(from).then(
+      cluster.membership.remove(from).then(
         () => void reply(ForwardFrame.leaveResponse, departureResponse(/* isRemoved */ true)),
         () => void reply(ForwardFrame.leaveResponse, departureResponse(/* isRemoved */ false)),
       );
       return;
     case ForwardFrame.leaveResponse:
-      departure.receive(payload);
+      cluster.departure.receive(payload);
       return;
     case ForwardFrame.relay:
       relay.receive(payload, reply, from);
@@ -61,13 +46,13 @@ export function handlePeerFrame(
       messages.receive(from, payload);
       return;
     case ForwardFrame.dataRequest:
-      void reply(ForwardFrame.dataResponse, recovery.handleSurvey(payload));
+      void reply(ForwardFrame.dataResponse, cluster.recovery.handleSurvey(payload));
       return;
     case ForwardFrame.dataResponse:
-      recovery.receive(from, payload);
+      cluster.recovery.receive(from, payload);
       return;
     case ForwardFrame.leaveNotices:
-      leaveNotices.receive(from, payload);
+      cluster.leaveNotices.receive(from, payload);
       return;
     case ForwardFrame.taskRequest:
       if (payload.length >= largeEntryBytes) log.announceBusy();
@@ -85,10 +70,10 @@ export function handlePeerFrame(
       tasks.receivePiece(from, payload);
       return;
     case ForwardFrame.logRequest:
-      nearbyLog.handleRequest(from, payload, reply);
+      cluster.nearbyLog.handleRequest(from, payload, reply);
       return;
     case ForwardFrame.logResponse:
-      nearbyLog.receive(from, payload);
+      cluster.nearbyLog.receive(from, payload);
       return;
     case ForwardFrame.timeRequest:
       void reply(ForwardFrame.timeResponse, timeProbe.handleRequest(payload));
@@ -97,7 +82,7 @@ export function handlePeerFrame(
       timeProbe.receive(from, payload);
       return;
     case ForwardFrame.health:
-      health.receive(from, payload);
+      cluster.health.receive(from, payload);
       return;
     case ForwardFrame.backupLookup:
       onBackupLookup?.(from, payload);

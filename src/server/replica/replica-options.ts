@@ -1,10 +1,10 @@
 import type { Clock, Logger } from '#base';
 import type { Command, Reply } from '#protocol/commands';
 import type { RaftNodeOptions, Transport } from '#raft';
-import type { Serf } from '#serf';
 import type { CacheStateMachine, StampListener } from '#state';
 import type { ClusterHealthOptions } from '../cluster/health/cluster-health.ts';
 import type { LocalNode } from '../cluster/local-node.ts';
+import type { MembershipOptions } from '../cluster/membership/membership.ts';
 import type { Peers } from '../cluster/peers/peers.ts';
 import type { WriteLosses } from '../cluster/recovery/write-losses.ts';
 import type { InputGuard } from '../config/security/input-guard.ts';
@@ -38,7 +38,7 @@ export interface ReplicaOptions<Owner> {
   /** This node's identity, and the members known through gossip. */
   readonly localNode: Pick<LocalNode, 'announce' | 'identity' | 'noClusterAdvice'> & {
     readonly openLog: Pick<LocalLog, 'storage' | 'raftId' | 'cluster'>;
-    readonly serf: Pick<Serf, 'members'>;
+    readonly serf: MembershipOptions['serf'];
   };
   /** Creates the state machine, which must report log time to `onStamp`. */
   readonly makeStateMachine: (onStamp: StampListener) => CacheStateMachine;

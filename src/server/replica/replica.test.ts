@@ -11,7 +11,6 @@ import {
   UpdateType,
 } from '#protocol/commands';
 import { MemoryStorage } from '#raft';
-import type { Member } from '#serf';
 import { CacheStateMachine, writeIdentity } from '#state';
 import { until } from '#testing';
 import { featureLevel } from '../cluster/peers/handshake.ts';
@@ -32,11 +31,15 @@ function newReplica(
   writeIdentity(identity, { name: 'founder', rpcAddr: 'founder:9200' });
   const tags = new Map(Object.entries({ raft_id: '2', cluster: 'c', rpc_addr: 'old:9200' }));
   const nothing = (): void => {};
-  const links = {
+  const links: Links = {
+    accept: nothing,
     start: nothing,
-    stop: nothing,
+    stop: async () => {},
     send: nothing,
-    sendFrame: nothing,
+    sendSnapshotPiece: () => false,
+    sendSnapshotAck: () => false,
+    sendFrame: () => 'no-link',
+    sendInOrder: () => 'no-link',
     ensureConnected: () => true,
     reset: () => {},
     probeHost: async () => true,
@@ -46,13 +49,13 @@ function newReplica(
     settings: resolveOptions({ id: 'founder', http: true, ...(backup ? { backup } : {}) }),
     localNode: {
       openLog: { storage: new MemoryStorage(), raftId: 1, cluster: 'c' },
-      serf: { members: () => (isAlone ? [] : [{ name: 'old', status: 'alive', tags } as unknown as Member]) },
+      serf: { members: () => (isAlone ? [] : [{ name: 'old', status: 'alive', port: 9000, tags }]) },
       identity: () => identity.copy(),
       announce: nothing,
       noClusterAdvice: undefined,
     },
     makeStateMachine: (onStamp) => new CacheStateMachine({ maxBytes: 1_048_576 }, onStamp),
-    connect: () => links as unknown as Links,
+    connect: () => links,
     observeRead: nothing,
     isCaughtUp: () => true,
     clock,
@@ -196,9 +199,9 @@ test('a server with another member drops an abandoned write, and an embedded nod
     replica.linkUp(2, undefined);
     await until('the other node is a member', () => replica.log.otherMemberIds().length > 0);
     const sentAtMs = clock.monotonicMs();
-    replica.abandonedWrites.onDown();
+    replica.writes.abandonedWrites.onDown();
     aheadMs = 2_000;
-    replica.abandonedWrites.onUp(/* wasUnreachable */ false);
+    replica.writes.abandonedWrites.onUp(/* wasUnreachable */ false);
     await replica.router.screen({ failsFast: false, leftAtMs: sentAtMs + 1_000, checkedAtMs: sentAtMs }, sentAtMs);
   }
   await assert.rejects(screen(false), /the client left/);
@@ -232,7 +235,7 @@ test('one of two voters resets its connection to a silent leader only if a backu
       const status = replica.log.status();
       const twoVoters = { ...status, confState: { ...status.confState, voters: [1, 2] } };
       const statusMock = t.mock.method(replica.log, 'status', () => twoVoters);
-      t.mock.getter(replica.forwarder, 'inFlight', () => 1);
+      t.mock.getter(replica.writes.forwarder, 'inFlight', () => 1);
       const reset = t.mock.method(replica.links, 'reset');
       const [node] = attach.mock.calls[0]!.arguments;
       for (const leader of [2, undefined]) node.emit('leader-change', { leader, term: status.term });

@@ -2,36 +2,25 @@ import { hostLimits } from '#base';
 import { type Command, maxEntryBytes, type Reply, ServingMonitor } from '#protocol/commands';
 import { RaftNode, type RaftStatus } from '#raft';
 import type { CacheStateMachine } from '#state';
-import type { ClusterHealth } from '../cluster/health/cluster-health.ts';
-import type { Departure, DepartureResult } from '../cluster/membership/departure.ts';
-import type { LostNodes } from '../cluster/membership/lost-nodes.ts';
-import type { Membership } from '../cluster/membership/membership.ts';
+import type { DepartureResult } from '../cluster/membership/departure.ts';
 import type { GossipMember } from '../cluster/membership/membership-view.ts';
-import type { NearbyLog } from '../cluster/nearby-log.ts';
-import type { Forwarder } from '../cluster/peers/forwarder.ts';
 import type { PeerTime } from '../cluster/peers/handshake.ts';
 import type { PeerIdentity } from '../cluster/peers/peer-socket.ts';
 import type { Relay } from '../cluster/peers/relay.ts';
 import type { TaskLink } from '../cluster/peers/task-link.ts';
 import type { TimeProbe } from '../cluster/peers/time-probe.ts';
-import type { LeaveNotices } from '../cluster/recovery/leave-notices.ts';
-import type { QuorumWatch } from '../cluster/recovery/quorum-watch.ts';
-import type { Recovery } from '../cluster/recovery/recovery.ts';
 import { createClockWatch } from '../log/clock-watch.ts';
 import { createEvictionUpgrade } from '../log/eviction-upgrade.ts';
 import { startExpiry } from '../log/expiry-clock.ts';
 import type { LogTime } from '../log/log-time.ts';
 import type { RaftReplicatedLog } from '../log/replicated-log.ts';
 import { TouchFeed } from '../log/touch-feed.ts';
-import type { VolumeGate } from '../log/volume-gate.ts';
 import type { VoterClocks } from '../log/voter-clocks.ts';
-import type { WriteBatcher } from '../log/write-batcher.ts';
-import type { AbandonedWrites } from '../serving/abandoned-writes.ts';
 import { trackLeaderLoss } from '../serving/leader-loss.ts';
 import { maxOutageMs, trackOutage } from '../serving/outage.ts';
 import { LeaseTable } from './lease/lease-table.ts';
 import { withMemberNames } from './member-names.ts';
-import { createMemberParts } from './member-parts.ts';
+import { createMemberParts, type MemberParts } from './member-parts.ts';
 import { MemoryReturn } from './memory-return.ts';
 import type { MessageStream } from './messages/message-stream.ts';
 import type { NearCaches } from './near/near-caches.ts';
@@ -44,6 +33,7 @@ import type { Router } from './router.ts';
 import { withEntrySkipping } from './skipping-machine.ts';
 import { createStateParts } from './state-parts.ts';
 import type { ChangeFeed } from './watch/change-feed.ts';
+import type { WriteParts } from './write-path.ts';
 
 const maxTrailingBytes = 64 * 1_048_576;
 /** Interval at which an idle store frees some of the memory of deleted entries, in milliseconds. */
@@ -65,29 +55,18 @@ export class Replica {
   readonly links: Links;
   readonly relay: Relay;
   readonly messages: MessageStream;
-  readonly forwarder: Forwarder;
-  readonly membership: Membership;
-  readonly departure: Departure;
-  readonly leaveNotices: LeaveNotices;
-  readonly lostNodes: LostNodes;
-  readonly recovery: Recovery;
-  readonly health: ClusterHealth;
+  /** The components that manage the members and monitor their health. */
+  readonly cluster: MemberParts;
   /** Decides whether this node can serve its clients. */
   readonly serving: ServingMonitor;
   /** Handles backup lookup frames from peers. Set by the backup. */
   onBackupLookup: ((from: number, payload: Uint8Array) => void) | undefined;
-  /** Lets an operator continue the cluster without its lost majority. See `forced-quorum.ts`. */
-  readonly forceQuorum: () => Promise<void>;
-  readonly quorum: QuorumWatch;
-  readonly nearbyLog: NearbyLog;
   /** Invalidates the caches that clients keep locally. */
   readonly near: NearCaches;
   /** Carries scripts and other leader tasks between nodes. These are unrelated to the periodic tasks below. */
   readonly tasks: TaskLink;
-  readonly writeBatcher: WriteBatcher;
-  /** Rejects writes that would fill the data volume. */
-  readonly volume: VolumeGate;
-  readonly abandonedWrites: AbandonedWrites;
+  /** The components that a write passes after the router. */
+  readonly writes: WriteParts;
   readonly router: Router;
   readonly requests: Requests;
   readonly #options: ReplicaOptions<Replica>;
@@ -118,22 +97,13 @@ export class Replica {
     this.changes = state.changes;
     this.links = options.connect(this);
 
-    const members = createMemberParts(options, state, this.links, {
+    this.cluster = createMemberParts(options, state, this.links, {
       nameOf,
       status: () => this.status(),
       memberNames: () => (this.status() ? this.requests.knownServers().map(({ id }) => id) : []),
-      volume: () => this.volume,
-      appendProbe: () => this.writeBatcher.appendTime(),
+      volume: () => this.writes.volume,
+      appendProbe: () => this.writes.writeBatcher.appendTime(),
     });
-    this.membership = members.membership;
-    this.departure = members.departure;
-    this.lostNodes = members.lostNodes;
-    this.leaveNotices = members.leaveNotices;
-    this.nearbyLog = members.nearbyLog;
-    this.recovery = members.recovery;
-    this.health = members.health;
-    this.quorum = members.quorum;
-    this.forceQuorum = members.forceQuorum;
 
     const isUp = (): boolean => this.serving.state !== 'fenced' && this.ensureLeaderConnected();
     if (options.isEmbedded)
@@ -144,26 +114,23 @@ export class Replica {
       isCaughtUp: options.isCaughtUp,
       hasLeader: () => this.hasLeader,
       whyNoLeader: () => options.localNode.noClusterAdvice,
-      whyStuck: () => this.health.node.checkStuck(),
-      pollLocalOutage: (ticks, retract) => members.localOutage.poll(ticks, retract),
+      whyStuck: () => this.cluster.health.node.checkStuck(),
+      pollLocalOutage: (ticks, retract) => this.cluster.localOutage.poll(ticks, retract),
       checkTransient: this.#checkOutage,
     });
     if (this.#checkOutage) this.serving.listen(this.#checkOutage);
     const parts = createRequestParts(options, state, this.links, {
       nameOf,
       serving: this.serving,
-      hasHungDisk: () => this.health.node.hasHungDisk,
+      hasHungDisk: () => this.cluster.health.node.hasHungDisk,
       leaseTable: this.leaseTable,
     });
     this.timeProbe = parts.timeProbe;
     this.messages = parts.messages;
     this.relay = parts.relay;
-    this.forwarder = parts.forwarder;
     this.near = parts.near;
     this.tasks = parts.tasks;
-    this.volume = parts.volume;
-    this.writeBatcher = parts.writeBatcher;
-    this.abandonedWrites = parts.abandonedWrites;
+    this.writes = parts;
     this.router = parts.router;
     this.requests = parts.requests;
   }
@@ -179,29 +146,28 @@ export class Replica {
     configure?: () => Promise<void>,
     beforeOpen?: () => Promise<void>,
   ): Promise<void> {
-    const { onFatal } = this.#options;
-    const { log, near, membership } = this;
+    const { log, near, cluster } = this;
     const node = this.#createRaftNode(shouldBootstrap);
     this.#node = node;
     log.attach(node);
-    node.on('fatal', onFatal);
+    node.on('fatal', this.#options.onFatal);
     node.on(
       'leader-change',
       trackLeaderLoss({
-        abandonedWrites: this.abandonedWrites,
+        abandonedWrites: this.writes.abandonedWrites,
         status: () => log.status(),
-        hasUnansweredRequests: () => this.forwarder.inFlight > 0 || this.tasks.hasSentRecently,
+        hasUnansweredRequests: () => this.writes.forwarder.inFlight > 0 || this.tasks.hasSentRecently,
         hasWitness: this.#options.settings.backup !== undefined,
         links: this.links,
         clock: this.#options.clock,
       }),
     );
     node.on('leader-change', ({ leader, term }) => this.#onLeaderChange(leader, term));
-    node.on('membership-change', ({ change, index }) => membership.onChangeApplied(change, index));
+    node.on('membership-change', ({ change, index }) => cluster.membership.onChangeApplied(change, index));
     node.on('membership-change', () => this.messages.membersChanged());
-    node.on('membership-change', () => this.lostNodes.onMembersChange());
+    node.on('membership-change', () => cluster.lostNodes.onMembersChange());
     node.on('membership-change', () => this.#options.onMembersChange?.());
-    node.on('membership-change', () => this.health.onMembersChange());
+    node.on('membership-change', () => cluster.health.onMembersChange());
     node.on('membership-change', () => this.#watchForPauses());
     await node.start();
     this.#isStarted = true;
@@ -213,7 +179,7 @@ export class Replica {
     if (this.serving.phase === 'closed') return;
     this.serving.open();
     if (shouldBootstrap && configure) await configure();
-    membership.start();
+    cluster.membership.start();
   }
 
   /**
@@ -244,29 +210,30 @@ export class Replica {
 
   /** Stops the periodic tasks and membership reconciliation. Requests are still served. */
   stopTasks(): void {
-    this.membership.stop();
+    this.cluster.membership.stop();
     for (const stop of this.#taskStoppers.splice(0)) stop();
   }
 
   /** Leaves the cluster permanently. A leader first replaces the departing voters. Never rejects. */
   async leave(): Promise<DepartureResult> {
-    this.membership.markLeaving();
+    this.cluster.membership.markLeaving();
     for (const stop of this.#taskStoppers.splice(0)) stop();
-    const result = await this.departure.leave();
+    const result = await this.cluster.departure.leave();
     await this.messages.waitForSuccessor();
-    this.membership.stop();
+    this.cluster.membership.stop();
     // A durable node sends no leave notice, because it can be restarted with its log.
-    if (this.#options.settings.inMemory) this.leaveNotices.retireAndAnnounce(this.recovery.hasRecovered);
+    if (this.#options.settings.inMemory)
+      this.cluster.leaveNotices.retireAndAnnounce(this.cluster.recovery.hasRecovered);
     return result;
   }
 
   /** Stops the Raft node, and closes its log and connections. Returns undefined if the replica has not started. */
   stop(): Promise<void> | undefined {
     this.messages.stop();
-    this.health.stop();
-    this.abandonedWrites.stop();
+    this.cluster.health.stop();
+    this.writes.abandonedWrites.stop();
     // Raft does not report the connections that it closes itself, so requests to the leader would keep waiting.
-    this.forwarder.linkDown(this.log.leader());
+    this.writes.forwarder.linkDown(this.log.leader());
     this.tasks.onLeaderChange();
     return this.#node?.stop();
   }
@@ -313,36 +280,36 @@ export class Replica {
 
   /** Called when a peer connection opens. `peerTime` contains the peer's clock readings. */
   linkUp(id: number, peerTime: PeerTime | undefined): void {
-    this.lostNodes.onConnect(id);
+    this.cluster.lostNodes.onConnect(id);
     if (peerTime) {
       this.#voterClocks.observePeer(id, peerTime.wallMs);
       this.time.observePeer(peerTime.logMs);
     }
     this.relay.linkUp(id);
     this.messages.membersChanged(id);
-    this.leaveNotices.linkUp(id);
+    this.cluster.leaveNotices.linkUp(id);
     this.#checkOutage?.();
     this.#options.onLinkChange?.(id, /* isOpen */ true);
-    this.health.onConnect(id);
-    this.membership.poll();
+    this.cluster.health.onConnect(id);
+    this.cluster.membership.poll();
   }
 
   /** Called when a peer connection closes. */
   linkDown(id: number): void {
-    this.forwarder.linkDown(id);
-    this.lostNodes.onDisconnect(id);
+    this.writes.forwarder.linkDown(id);
+    this.cluster.lostNodes.onDisconnect(id);
     this.tasks.linkDown(id);
     this.messages.linkDown(id);
     this.#checkOutage?.();
     this.#options.onLinkChange?.(id, /* isOpen */ false);
-    this.health.onDisconnect(id);
+    this.cluster.health.onDisconnect(id);
     this.relay.links.onChange(id, /* isOpen */ false);
   }
 
   /** The gossip member with this Raft ID. If the log knows the ID, the member must have the same name there. */
   gossipOf(id: number): GossipMember | undefined {
     const recordedName = this.stateMachine.directory.get(id)?.name;
-    return this.membership
+    return this.cluster.membership
       .observeGossip()
       .find((member) => member.raftId === id && (recordedName === undefined || member.name === recordedName));
   }
@@ -351,21 +318,15 @@ export class Replica {
     const { settings, localNode, raft, clock, logger } = this.#options;
     const { stateMachine } = this;
     stateMachine.hasReaders = () => this.log.hasPassedBarrier || this.router.reader.hasReadLocally;
+    const keepsState = this.#hasRestoredState || stateMachine.revision > 0;
     return new RaftNode<readonly Reply[]>({
       id: localNode.openLog.raftId,
       storage: localNode.openLog.storage,
       transport: this.links,
       stateMachine: withEntrySkipping(stateMachine, settings.skipEntry ?? [], logger),
-      ...(shouldBootstrap
-        ? {
-            bootstrap: {
-              context: localNode.identity(),
-              keepsState: this.#hasRestoredState || stateMachine.revision > 0,
-            },
-          }
-        : {}),
+      ...(shouldBootstrap && { bootstrap: { context: localNode.identity(), keepsState } }),
       hasWitness: settings.backup !== undefined,
-      acceptsTerm: (term) => this.recovery.checkTerm(term),
+      acceptsTerm: (term) => this.cluster.recovery.checkTerm(term),
       leaseReader: this.leaseTable,
       maxProposalBytes: maxEntryBytes(settings.maxValueBytes),
       snapshotLogBytes: hostLimits().snapshotLogBytes,
@@ -386,11 +347,11 @@ export class Replica {
   /** Starts monitoring, key expiry and the other background tasks. */
   #startTasks(): void {
     const { log, stateMachine } = this;
-    this.quorum.start();
-    this.health.start();
+    this.cluster.quorum.start();
+    this.cluster.health.start();
     this.#watchForPauses();
-    this.nearbyLog.start();
-    const stopExpiry = startExpiry(log, this.writeBatcher, stateMachine, this.time, this.#periodicTasks);
+    this.cluster.nearbyLog.start();
+    const stopExpiry = startExpiry(log, this.writes.writeBatcher, stateMachine, this.time, this.#periodicTasks);
     const touchFeed = new TouchFeed(
       stateMachine,
       (command) => this.router.write(command),
@@ -406,27 +367,21 @@ export class Replica {
       if (hasSizeChanged || hasMore) this.#periodicTasks.wake();
     });
     this.#taskStoppers.push(
-      () => this.quorum.stop(),
-      () => this.nearbyLog.stop(),
+      () => this.cluster.quorum.stop(),
+      () => this.cluster.nearbyLog.stop(),
       stopExpiry,
       () => touchFeed.stop(),
       stopCleanup,
     );
-    const append = (command: Command): Promise<Reply> => this.writeBatcher.append(command);
-    this.addPeriodicTask(
-      createEvictionUpgrade({
-        stateMachine,
-        isLeader: () => log.isLeader,
-        append,
-      }),
-    );
+    const append = (command: Command): Promise<Reply> => this.writes.writeBatcher.append(command);
+    this.addPeriodicTask(createEvictionUpgrade({ stateMachine, isLeader: () => log.isLeader, append }));
     this.addPeriodicTask(createClockWatch(this.time, this.#options.clock, this.#options.logger));
   }
 
   /** A single node drops no writes, so it saves the timer that detects pauses. */
   #watchForPauses(): void {
-    if (this.log.otherMemberIds().length > 0 && !this.#options.isEmbedded) this.abandonedWrites.start();
-    else this.abandonedWrites.stop();
+    if (this.log.otherMemberIds().length > 0 && !this.#options.isEmbedded) this.writes.abandonedWrites.start();
+    else this.writes.abandonedWrites.stop();
   }
 
   /** Advances log time to a timestamp that the state machine has applied. */
@@ -444,14 +399,14 @@ export class Replica {
     const name = leader === undefined ? undefined : this.nameOf(leader);
     const message = leader === undefined ? 'there is no leader' : `${name ?? leader} became leader`;
     logger.info({ leader: name, raftId: leader, term }, message);
-    if (leader !== undefined) this.forwarder.setLeader(leader);
+    if (leader !== undefined) this.writes.forwarder.setLeader(leader);
     if (!this.log.isLeader) this.near.closeAll();
-    this.writeBatcher.onLeaderChange();
+    this.writes.writeBatcher.onLeaderChange();
     this.tasks.onLeaderChange();
     this.messages.onLeaderChange();
-    if (leader !== undefined) this.recovery.onLeaderElected(leader, term);
-    this.health.onMembersChange();
-    this.membership.poll();
+    if (leader !== undefined) this.cluster.recovery.onLeaderElected(leader, term);
+    this.cluster.health.onMembersChange();
+    this.cluster.membership.poll();
     this.serving.update();
   }
 }

@@ -25,9 +25,12 @@ function newRequests(serving: ServingMonitor, router: Router): Requests {
   );
 }
 
-test('a node that has just joined does not return an incomplete list of members', () => {
-  const state = { members: [{ id: 'n1' }] as unknown as ServerInfo[], isComplete: false };
-  const router = { servers: () => state.members, knowsMembers: () => state.isComplete } as unknown as Router;
+test('a node that has just joined does not return an incomplete list of members', (t) => {
+  const members: ServerInfo[] = [{ id: 'n1', raftId: 1, rpcAddr: 'n1:9200', isLeader: true, voteStatus: 'Voter' }];
+  const state = { members, isComplete: false };
+  const { router } = make();
+  t.mock.method(router, 'servers', () => state.members);
+  t.mock.method(router, 'knowsMembers', () => state.isComplete);
   const serving = new ServingMonitor({ clock: new HandClock(), phase: 'starting' });
   const requests = newRequests(serving, router);
   assert.deepEqual(requests.servers(), [], 'while it starts');

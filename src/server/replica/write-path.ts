@@ -30,14 +30,15 @@ import { TaskRunner } from './task-runner.ts';
 /** Maximum total size of the writes waiting for the next event loop turn, in bytes. Further writes fail with `busy`. */
 const maxWaitingBytes = hostLimits().queues.waitingWriteBytes;
 
-export interface WritePath {
-  readonly requests: Requests;
-  readonly router: Router;
+export interface WriteParts {
   readonly abandonedWrites: AbandonedWrites;
   readonly forwarder: Forwarder;
   readonly writeBatcher: WriteBatcher;
+  /** Rejects writes that would fill the data volume. */
   readonly volume: VolumeGate;
 }
+
+export type WritePath = WriteParts & { readonly requests: Requests; readonly router: Router };
 
 export interface RequestHooks {
   readonly nameOf: (id: number) => string | undefined;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { RaftStatus } from '#raft';
 import { HandClock, turn } from '#testing';
+import { raftStatus } from '../test/raft-status.ts';
 import { trackLeaderLoss } from './leader-loss.ts';
 
 /** Node 1 loses `leader` in `term`. Returns what happens until node 3 leads. */
@@ -15,7 +15,7 @@ async function loseLeader(
   const clock = new HandClock();
   const onChange = trackLeaderLoss({
     abandonedWrites: { onDown: () => {}, onUp: (wasUnreachable) => wasUnreachable && events.push('unreachable') },
-    status: () => ({ id: 1, confState: { voters } }) as unknown as RaftStatus,
+    status: () => raftStatus({ voters }),
     hasUnansweredRequests: () => hasRequests,
     hasWitness,
     links: {

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { pause, timeoutScale } from '#base';
 import { ServingMonitor } from '#protocol/commands';
 import { HandClock, turn } from '#testing';
+import { raftStatus } from '../test/raft-status.ts';
 import { LocalOutage } from './local-outage.ts';
 
 type Voter = 'leaderless' | 'serving' | 'stopped' | 'unreachable';
@@ -10,10 +11,10 @@ type Voter = 'leaderless' | 'serving' | 'stopped' | 'unreachable';
 /** Node 1 has no leader. The other voters have the IDs from 2. */
 function leaderless(others: Voter[], isLearner = false, hasWitness = false, clock = new HandClock()) {
   const ids = others.map((_, at) => at + 2);
-  const status = { id: 1, leader: undefined, confState: { voters: isLearner ? ids : [1, ...ids] } };
+  const status = raftStatus({ voters: isLearner ? ids : [1, ...ids] });
   const responds = (id: number): boolean => ['leaderless', 'serving'].includes(others[id - 2]!);
   const outage = new LocalOutage({
-    status: () => status as never,
+    status: () => status,
     health: { checkStuckAlone: () => false },
     survey: (asked) => new Map(asked.filter(responds).map((id) => [id, { hasLeader: others[id - 2] === 'serving' }])),
     probeHost: async (id) => others[id - 2] !== 'unreachable',
@@ -110,7 +111,7 @@ test('the result is retracted as soon as a host responds, and the failure of an 
   const clock = new HandClock();
   let isCut = true;
   const outage = new LocalOutage({
-    status: () => ({ id: 1, leader: undefined, confState: { voters: [1, 2, 3] } }) as never,
+    status: () => raftStatus({ voters: [1, 2, 3] }),
     health: { checkStuckAlone: () => false },
     survey: () => new Map(),
     probeHost: async () => !isCut || pause(clock, 900).then(() => false),
@@ -133,7 +134,7 @@ test('the result is retracted as soon as a host responds, and the failure of an 
 test('a node that has a leader has a local outage only if it is stuck alone', () => {
   for (const isStuckAlone of [false, true]) {
     const outage = new LocalOutage({
-      status: () => ({ id: 1, leader: 2, confState: { voters: [1, 2, 3] } }) as never,
+      status: () => raftStatus({ voters: [1, 2, 3] }, { leader: 2 }),
       health: { checkStuckAlone: () => isStuckAlone },
       survey: () => new Map([[2, { hasLeader: true }]]),
       probeHost: async () => true,

@@ -6,7 +6,7 @@ function running() {
   const state = { nowMs: 0, leader: 1 };
   const node = { leader: () => state.leader, isUp: () => state.leader !== 0 };
   const settings = { backupTakeoverMs: 10_000, requestTimeoutMs: 5_000 };
-  const checkTransient = trackOutage(node, settings as never, { monotonicMs: () => state.nowMs });
+  const checkTransient = trackOutage(node, settings, { monotonicMs: () => state.nowMs });
   const isTransientAfter = (seconds: number): boolean => {
     for (let left = seconds; left > 0; left--) {
       checkTransient();

@@ -75,8 +75,15 @@ test('requests wait for a starting node, on their own timeout, unless the start 
 test('writes that wait for the start or the lease stay in order, also through a brief fence', async () => {
   const serving = new ServingMonitor({ clock: new HandClock(), phase: 'starting' });
   const ttls: unknown[] = [];
-  const target = { submit: (command: Command) => void ttls.push('ttlMs' in command && command.ttlMs) };
-  const gate = new RequestGate(serving, target as never, { defaultTtlMs: 0, maxValueBytes: 100 }, () => {});
+  const unread = (): never => assert.fail('nothing is read');
+  const target: RequestTarget = {
+    isWriting: false,
+    read: unread,
+    readMany: unread,
+    servers: unread,
+    submit: (command: Command) => void ttls.push('ttlMs' in command && command.ttlMs),
+  };
+  const gate = new RequestGate(serving, target, { defaultTtlMs: 0, maxValueBytes: 100 }, () => {});
   serving.expectToOpen(5_000);
   void gate.write({ ...set, ttlMs: 1 });
   serving.setAvailability({ kind: 'unavailable', reason: 'the log has a seal' });

@@ -30,8 +30,12 @@ export class FakeCache implements CommandHandler {
   readonly store: ScannedCache['store'] = {
     scanOrder: 0,
     scanFrom: () => {
-      const entries = [...this.values].map(([key, found]) => ({ ...found, key: Buffer.from(key, 'latin1') }));
-      return { entries, next: 0 } as unknown as ReturnType<ScannedCache['store']['scanFrom']>;
+      const entries = [...this.values].map(([key, found]) => ({
+        ...found,
+        key: Buffer.from(key, 'latin1'),
+        valueBytes: found.value.length,
+      }));
+      return { entries, next: 0 };
     },
   };
 

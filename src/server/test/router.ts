@@ -14,6 +14,7 @@ import type { WriteOutcome } from '../log/write-bundle.ts';
 import { LeaseTable } from '../replica/lease/lease-table.ts';
 import { LeaseView } from '../replica/lease/lease-view.ts';
 import { Router, type RouterOptions } from '../replica/router.ts';
+import { raftStatus } from './raft-status.ts';
 
 export const self = 1;
 
@@ -69,7 +70,7 @@ class FakeLog implements ReplicatedLog {
   }
 
   status(): RaftStatus {
-    return { id: this.id, isReadable: true, confState: { voters: [1, 2], learners: [3] } } as unknown as RaftStatus;
+    return raftStatus({ voters: [1, 2], learners: [3] }, { id: this.id });
   }
 
   changeMember(): Promise<ConfState> {

@@ -20,7 +20,7 @@ test('a read barrier of a lost leadership does not block the last upload', async
       let isWaiting = false;
       // As in a log that is retired before the barrier ends.
       log.readBarrier = () => new Promise(() => (isWaiting = true));
-      await leader.node!.replica.departure.transferTo(log.id);
+      await leader.node!.replica.cluster.departure.transferTo(log.id);
       await site.until('its first upload waits', 10_000, () => isWaiting);
       await site.write(successor);
       await successor.stop();

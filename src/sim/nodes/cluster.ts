@@ -104,7 +104,7 @@ export class DriverCluster {
     this.#service = neighbour ? 'second' : 'first';
     this.#lastId = neighbour ? 500 : 0;
     this.#membersCheck = new MembersCheck(this.members, this.connections);
-    const hasStopped = ({ id, node }: Member): boolean => node?.replica.leaveNotices.byRaftId.has(id) ?? true;
+    const hasStopped = ({ id, node }: Member): boolean => node?.replica.cluster.leaveNotices.byRaftId.has(id) ?? true;
     this.renewals = new Renewals(this.members, hasStopped);
   }
 

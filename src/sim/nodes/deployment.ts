@@ -213,7 +213,7 @@ class Deployment {
     await fleet.sleep(5_000);
     const isNeeded = fleet.cluster.leader() === undefined;
     if (isNeeded) fleet.acknowledged.splice(0, Number.POSITIVE_INFINITY, ...promised);
-    if (isNeeded) await this.#scheduler.pick(survivors).node!.replica.forceQuorum();
+    if (isNeeded) await this.#scheduler.pick(survivors).node!.replica.cluster.forceQuorum();
     await this.#start(1);
     return isNeeded;
   }

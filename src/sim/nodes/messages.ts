@@ -80,7 +80,7 @@ export class Messages {
     if (commands !== plain || !this.#isHealthy(member)) return;
     const { subscribedMs, leavingMs } = this.#current.get(member.node!)!;
     const followsSubscriptionChange = subscribedMs === Infinity || leavingMs !== Infinity;
-    const isStuck = member.node!.replica.health.node.checkStuck() !== undefined;
+    const isStuck = member.node!.replica.cluster.health.node.checkStuck() !== undefined;
     scheduler.after(promptMs, () => this.#checkPrompt(member, message, followsSubscriptionChange, isStuck));
   }
 

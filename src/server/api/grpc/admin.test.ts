@@ -3,6 +3,7 @@ import { EventEmitter } from 'node:events';
 import { test } from 'node:test';
 import { silentLogger } from '#base';
 import { HandClock, turn, until } from '#testing';
+import { fakeAdmin } from '../../test/fake-admin.ts';
 import { type AdminHandler, adminCalls } from './admin.ts';
 
 /** A call of `SnapshotSave`. The test decides when its client reads. */
@@ -30,7 +31,8 @@ function save(): { call: SlowCall; clock: HandClock; errors: string[]; isClosed:
   const errors: string[] = [];
   call.on('error', (error: Error) => errors.push(error.message));
   let isClosed = false;
-  const admin = {
+  const admin: AdminHandler = {
+    ...fakeAdmin,
     saveSnapshot: async () => ({
       moment: { id: 'n1', cluster: 'c', entries: 2, liveBytes: 2, appliedIndex: 1, appliedTerm: 1, stampMs: 1 },
       chunks: [new Uint8Array(1), new Uint8Array(1)],
@@ -38,7 +40,7 @@ function save(): { call: SlowCall; clock: HandClock; errors: string[]; isClosed:
         isClosed = true;
       },
     }),
-  } as unknown as AdminHandler;
+  };
   const calls = adminCalls(admin, clock, silentLogger) as Record<string, (call: unknown) => void>;
   calls['snapshotSave']!(call);
   return { call, clock, errors, isClosed: () => isClosed };

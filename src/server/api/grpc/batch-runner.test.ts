@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '#base';
-import type { UnaryCall } from '#grpc';
 import {
   type Command,
   type CommandHandler,
@@ -11,6 +10,7 @@ import {
   ReplyType,
 } from '#protocol/commands';
 import { turn } from '#testing';
+import { unaryCall } from '../../test/unary-call.ts';
 import { BatchRunner, type Step } from './batch-runner.ts';
 
 /** Runs a read and then a write of its key on an engine, and returns what happened to the read. */
@@ -34,7 +34,7 @@ async function readBeforeWrite({ isDuplicate }: { readonly isDuplicate: boolean 
     ],
     session: { session: 1, sequence: 1, lowestUnanswered: 1 },
     isRetry: false,
-    call: { admit() {}, metadata: { get: () => [] } } as unknown as UnaryCall,
+    call: unaryCall(),
   });
   return outcome;
 }
@@ -88,12 +88,12 @@ async function runOnEngine(
     };
     const receiver = { resolve: record('done'), reject: record('failed') };
     if (typeof plan !== 'number')
-      return { command: { type: CommandType.delete, key: utf8('key'), plan } as unknown as Command, ...receiver };
+      return { command: Object.assign({ type: CommandType.delete, key: utf8('key') }, { plan }), ...receiver };
     return { keys: Array(plan).fill(utf8('key')), level: undefined, skip: record('skipped'), ...receiver };
   });
   const session = { session: 1, sequence: 1, lowestUnanswered: 1 };
   const code = await new BatchRunner(handler as CommandHandler, () => {})
-    .run({ steps, session, isRetry, call: { admit() {}, metadata: { get: () => [] } } as unknown as UnaryCall })
+    .run({ steps, session, isRetry, call: unaryCall() })
     .catch((error: DcacheError) => error.code);
   return { groups, outcomes, code };
 }

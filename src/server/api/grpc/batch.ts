@@ -14,6 +14,8 @@ import { cacheCalls } from './cache.ts';
 import { cacheRules } from './permissions.ts';
 import { type CallClient, toServiceError, type unary, unaryCalls } from './unary.ts';
 
+type Options = Pick<ApiOptions, 'handler' | 'limits' | 'nowMs' | 'pages' | 'logger' | 'metrics'>;
+
 type Request = ReturnType<typeof cacheServiceV1.batch.requestDeserialize>;
 type DeferMetrics = (record: () => void) => void;
 type Handler<Message> = ReturnType<typeof unary<Message, unknown>>;
@@ -23,7 +25,7 @@ type Handler<Message> = ReturnType<typeof unary<Message, unknown>>;
  * errors, metrics and span as a single call. Those handlers use a cache that only collects their reads and writes, and
  * the `BatchRunner` then runs them together.
  */
-export function batchCall({ handler, limits, nowMs, pages, logger, metrics }: ApiOptions): Handler<Request> {
+export function batchCall({ handler, limits, nowMs, pages, logger, metrics }: Options): Handler<Request> {
   const runner = new BatchRunner(handler, (isHit) => metrics?.observeRead(isHit));
   /**
    * The call to which `collector` attributes a read or write. It is set only while that call's handler runs

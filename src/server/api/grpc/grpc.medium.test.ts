@@ -19,11 +19,12 @@ import {
   grpcSetRequest,
 } from '#protocol';
 import { HandClock, until } from '#testing';
+import { fakeAdmin } from '../../test/fake-admin.ts';
 import { FakeCache } from '../../test/fake-cache.ts';
 import { Leader } from '../../test/leader.ts';
+import { unaryCall } from '../../test/unary-call.ts';
 import { Watched } from '../../test/watched.ts';
 import { KeyPages } from '../key-pages.ts';
-import type { AdminHandler } from './admin.ts';
 import { GrpcApi, type GrpcApiOptions } from './grpc.ts';
 import { maxCalls } from './grpc-server.ts';
 import { unary } from './unary.ts';
@@ -36,10 +37,17 @@ afterEach(() => {
 
 async function start(more: Partial<GrpcApiOptions> = {}) {
   const cache = new FakeCache();
-  const admin = { diagnostics: { isReady: true } } as unknown as AdminHandler;
   const limits = { ...defaultLimits, maxValueBytes: 1_000 };
   const pages = new KeyPages(cache);
-  const parts = { handler: cache, pages, admin, limits, logger: silentLogger, clock: systemClock, nowMs: () => 0 };
+  const parts = {
+    handler: cache,
+    pages,
+    admin: fakeAdmin,
+    limits,
+    logger: silentLogger,
+    clock: systemClock,
+    nowMs: () => 0,
+  };
   const api = new GrpcApi({ ...parts, ...more, watches: new Watched().service, near: new Leader().near });
   const mux = new Mux({ routes: [{ name: 'grpc', matcher: http2, accept: (socket) => api.accept(socket) }] });
   const { port } = await mux.listen('127.0.0.1', 0);
@@ -268,8 +276,12 @@ test('a handler stops waiting before the deadline of its call', async () => {
   const heard: number[] = [];
   const handle = unary(async (_request, { deadlineMs }) => void heard.push(deadlineMs), silentLogger);
   for (const deadlineMs of [100, 60_000, Number.POSITIVE_INFINITY]) {
-    const call: unknown = { deadlineMs, metadata: new Metadata() };
-    await new Promise((resolve) => handle(call as Parameters<typeof handle>[0], resolve as never));
+    await new Promise((resolve) =>
+      handle(unaryCall(undefined, deadlineMs), () => {
+        resolve(undefined);
+        return true;
+      }),
+    );
   }
   // Timers have a precision of one millisecond, so the margin must be larger.
   assert.ok(heard[0]! <= 98 && heard[1]! <= 59_998, heard.join());

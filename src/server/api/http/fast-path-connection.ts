@@ -38,7 +38,7 @@ export interface FastPathHost {
   readonly options: HttpFastPathOptions;
   readonly parser: PlainRequestParser;
   /** Connections with an incomplete request, and when each started waiting. */
-  readonly waiting: Map<FastPathConnection, number>;
+  readonly waiting: Map<Pick<FastPathConnection, 'transferSocket'>, number>;
   /** Whether the node is shutting down, so that connections close after their response. */
   readonly isLeaving: boolean;
   /** The final header lines of a keep-alive response. */

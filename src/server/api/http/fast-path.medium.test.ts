@@ -126,8 +126,7 @@ test('an incomplete request leaves the fast path after a time; it is refused if 
 
 test('only a limited number of incomplete requests wait in the fast path', async () => {
   const { transferred, socket, fastPath } = await start();
-  for (let i = 0; i < 256; i++)
-    fastPath.waiting.set({ transferSocket: () => undefined } as never, Number.POSITIVE_INFINITY);
+  for (let i = 0; i < 256; i++) fastPath.waiting.set({ transferSocket: () => undefined }, Number.POSITIVE_INFINITY);
   socket.write(post.slice(0, 30));
   await until('it leaves immediately', () => transferred.length === 1);
   assert.equal(String(transferred[0]), post.slice(0, 30));

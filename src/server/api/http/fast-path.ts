@@ -23,7 +23,7 @@ const incompleteCheckMs = 1_000;
 export class HttpFastPath implements FastPathHost {
   readonly options: HttpFastPathOptions;
   readonly parser: PlainRequestParser = new PlainRequestParser();
-  readonly waiting: Map<FastPathConnection, number> = new Map();
+  readonly waiting: Map<Pick<FastPathConnection, 'transferSocket'>, number> = new Map();
   isLeaving: boolean = false;
   readonly keepAliveEnding: string;
   readonly maxIdleChecks: number;

@@ -2,7 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isLent, times } from '#base';
 import { until } from '#testing';
+import { FakeCache } from '../../test/fake-cache.ts';
 import { Client, get, start } from '../../test/http.ts';
+import { KeyPages } from '../key-pages.ts';
 import { partsOf } from './exchange.ts';
 import { serveKeys } from './keys.ts';
 
@@ -17,8 +19,9 @@ test('the values of a batch read are sent in few parts, from the pool', async ()
     isHead: false,
   } as const;
   const exchange = { reservation: { read: (read: (admit: () => void) => unknown) => read(() => {}) } };
-  const options = { handler: { readMany: async () => found } };
-  const body = await serveKeys(request, exchange as never, options as never, undefined);
+  const handler = Object.assign(new FakeCache(), { readMany: async () => found });
+  const options = { handler, pages: new KeyPages(handler), nowMs: () => 0 };
+  const body = await serveKeys(request, exchange as never, options, undefined);
   assert.deepEqual(Iterator.from(partsOf(body)!).map(isLent).toArray(), [true]);
 });
 

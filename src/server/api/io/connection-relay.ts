@@ -2,6 +2,9 @@ import type { Socket } from 'node:net';
 import type { MainConnection, PlainState, RelayEvents } from '#redis/thread';
 import { certificateOf } from '../../config/security/tls.ts';
 import type { MainLink, RelayTarget } from './main-link.ts';
+
+type RelayLink = Pick<MainLink, 'open' | 'send' | 'sendBytes' | 'forget'>;
+
 import type { RelayedProtocol } from './messages.ts';
 
 /** Flow control window: how many client bytes the main thread may hold before the client is paused. */
@@ -17,7 +20,7 @@ export interface RelayOptions extends RelayEvents {
 /** The I/O thread's end of a connection that the main thread serves. */
 export class ConnectionRelay implements RelayTarget, MainConnection {
   readonly id: number;
-  readonly #link: MainLink;
+  readonly #link: RelayLink;
   readonly #socket: Socket;
   readonly #options: RelayOptions;
   /** Total client bytes sent to the main thread. */
@@ -30,7 +33,7 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
   /** If set, the relay outlives its socket, and the owner must call `close`. */
   keepsOpen = false;
 
-  constructor(link: MainLink, socket: Socket, protocol: RelayedProtocol, options: RelayOptions) {
+  constructor(link: RelayLink, socket: Socket, protocol: RelayedProtocol, options: RelayOptions) {
     this.#link = link;
     this.#socket = socket;
     this.#options = options;
@@ -113,7 +116,7 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
 
 /** Relays a connection to the main thread, which serves it from now on. */
 export function relayToMainThread(
-  link: MainLink,
+  link: RelayLink,
   socket: Socket,
   protocol: RelayedProtocol,
   onProven?: () => void,

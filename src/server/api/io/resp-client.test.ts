@@ -11,7 +11,7 @@ import { InputGuard } from '../../config/security/input-guard.ts';
 import { RequestMetrics } from '../../observe/metrics-requests.ts';
 import { ClientResources } from '../client-resources.ts';
 import { ConnectionRelay } from './connection-relay.ts';
-import type { MainLink, RelayTarget } from './main-link.ts';
+import type { RelayTarget } from './main-link.ts';
 import { SharedState } from './shared-state.ts';
 import type { ThreadCache } from './thread-cache.ts';
 import { ThreadSlowLog } from './thread-slow-log.ts';
@@ -40,7 +40,7 @@ function threadWith(
     send: () => {},
     sendBytes: onRelay,
     forget: () => {},
-  } as unknown as MainLink;
+  };
   return new RespThread({
     ...{ clock, resources, limits: defaultLimits, state: SharedState.create(1) },
     cache: { views: () => () => value, write } as unknown as ThreadCache,

@@ -6,9 +6,11 @@ import type { SharedReader, StoredValue } from '#store';
 import { HandClock } from '#testing';
 import { LeaseTable } from '../../replica/lease/lease-table.ts';
 import { LeaseView } from '../../replica/lease/lease-view.ts';
-import { type MainLink, ValuesTooLargeError } from './main-link.ts';
+import { ValuesTooLargeError } from './main-link.ts';
 import { SharedState } from './shared-state.ts';
 import { ThreadCache } from './thread-cache.ts';
+
+const unexpected = (): never => assert.fail('unexpected call');
 
 test('reads that wait together get the values of their own keys', async () => {
   // As `SharedReader`, this has one copy for all reads. The value of each key is the key.
@@ -19,7 +21,7 @@ test('reads that wait together get the values of their own keys', async () => {
     return copy;
   };
   const cache = new ThreadCache({
-    link: { barrier: () => Promise.resolve() } as unknown as MainLink,
+    link: { barrier: () => Promise.resolve(), read: unexpected, write: unexpected },
     reader: { view } as unknown as SharedReader,
     state: SharedState.create(1),
     lease: new LeaseView(new LeaseTable().memory, new HandClock(), () => {}),
@@ -38,13 +40,13 @@ test('reads that wait together get the values of their own keys', async () => {
 test('the main thread sends a large value only after this thread has reserved memory for it', async () => {
   const steps: string[] = [];
   let size = 1_000_000;
-  const read = async (_keys: unknown, _level: unknown, _timeoutMs: unknown, maxBytes: number): Promise<unknown> => {
+  const read = async (_keys: unknown, _level: unknown, _timeoutMs: unknown, maxBytes: number) => {
     steps.push(`read up to ${maxBytes}`);
     if (size > maxBytes) throw new ValuesTooLargeError(size);
     return [{ value: new Uint8Array(size), revision: 1, expiresAtMs: 0, flags: 0 }];
   };
   const cache = new ThreadCache({
-    link: { barrier: () => Promise.resolve(), read } as unknown as MainLink,
+    link: { barrier: () => Promise.resolve(), read, write: unexpected },
     reader: { view: () => 'ask' } as unknown as SharedReader,
     state: SharedState.create(1),
     lease: new LeaseView(new LeaseTable().memory, new HandClock(), () => {}),

@@ -21,7 +21,7 @@ import type { SharedState } from './shared-state.ts';
 const maxLocalReadBytes = 262_144;
 
 export interface ThreadCacheOptions {
-  readonly link: MainLink;
+  readonly link: Pick<MainLink, 'barrier' | 'read' | 'write'>;
   readonly reader: SharedReader;
   readonly state: SharedState;
   readonly lease: LeaseView;

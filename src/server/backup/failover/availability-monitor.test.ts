@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Availability, ServingMonitor } from '#protocol/commands';
 import { HandClock } from '#testing';
+import { LeaseTable } from '../../replica/lease/lease-table.ts';
 import type { LeaseState } from '../lease/writer-lease.ts';
 import { reasons } from '../policy/failover-policy.ts';
 import { AvailabilityMonitor } from './availability-monitor.ts';
@@ -16,12 +17,13 @@ test("the requests of an embedded node follow the writer's lease, also while its
   });
   const context = {
     clock,
-    replica: { serving, leaseTable: { capExpiry() {} } },
-    lease: { checkState: () => state, checkRemainingMs: () => 0 },
+    replica: { serving, leaseTable: new LeaseTable() },
+    timing: { tickMs: 100 },
+    lease: { tick() {}, checkExpired: () => state === 'expired', checkState: () => state, checkRemainingMs: () => 0 },
     tasks: { signal: new AbortController().signal, wake() {} },
     changes: { listen() {} },
   };
-  new AvailabilityMonitor(context as never, { checkLeaseState: () => state } as never, compute).start();
+  new AvailabilityMonitor(context, { checkLeaseState: () => state }, compute).start();
   const verdicts = (['confirming', 'valid', 'expired', 'valid'] as const).map((next) => {
     state = next;
     clock.pass(100);

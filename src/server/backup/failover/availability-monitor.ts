@@ -2,12 +2,18 @@ import type { Availability } from '#protocol/commands';
 import type { BackupContext } from '../backup-context.ts';
 import type { LeaseState } from '../lease/writer-lease.ts';
 import { reasons } from '../policy/failover-policy.ts';
-import type { StoreAccess } from './store-access.ts';
 
 /** The polling interval while clients are waiting. No event signals that a node has become ready. */
 const pollIntervalMs = 50;
 
-type Context = Pick<BackupContext, 'replica' | 'lease' | 'tasks' | 'changes' | 'clock' | 'timing'>;
+type LeaseSource = { checkLeaseState(): LeaseState };
+interface Context extends Pick<BackupContext, 'clock'> {
+  readonly replica: Pick<BackupContext['replica'], 'serving' | 'leaseTable'>;
+  readonly lease: Pick<BackupContext['lease'], 'tick' | 'checkState' | 'checkExpired' | 'checkRemainingMs'>;
+  readonly tasks: Pick<BackupContext['tasks'], 'signal' | 'wake'>;
+  readonly changes: Pick<BackupContext['changes'], 'listen'>;
+  readonly timing: { readonly tickMs: number };
+}
 
 /**
  * Tells the serving monitor whether the backup lets this node serve clients. This depends on the writer lease:
@@ -15,14 +21,14 @@ type Context = Pick<BackupContext, 'replica' | 'lease' | 'tasks' | 'changes' | '
  */
 export class AvailabilityMonitor {
   readonly #context: Context;
-  readonly #access: StoreAccess;
+  readonly #access: LeaseSource;
   readonly #compute: (lease: LeaseState) => Availability;
   /** The state of this node's own writer lease at the last update. Always `valid` on a follower. */
   #localLeaseState: LeaseState = 'valid';
   #cancelTimer: (() => void) | undefined;
 
   /** `compute` derives the availability from the state of the leader's lease. */
-  constructor(context: Context, access: StoreAccess, compute: (lease: LeaseState) => Availability) {
+  constructor(context: Context, access: LeaseSource, compute: (lease: LeaseState) => Availability) {
     this.#context = context;
     this.#access = access;
     this.#compute = compute;

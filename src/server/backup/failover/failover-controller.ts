@@ -291,7 +291,7 @@ export class FailoverController {
     // The leader polls on behalf of its followers.
     if (isStableWriter && !isActiveLeader) return this.#probe.end();
     if (state.name === 'member' && !isMemberWithLeader(state) && localNode.discovery)
-      this.#logRank = this.#context.replica.recovery.pollLogRank();
+      this.#logRank = this.#context.replica.cluster.recovery.pollLogRank();
     const isFullPoll =
       !isStableWriter || lease.checkNeedsStore() || clock.monotonicMs() - this.#lastFullPollAtMs >= timing.idlePollMs;
     if (isFullPoll) this.#lastFullPollAtMs = clock.monotonicMs();

@@ -1,10 +1,23 @@
 import { formatAddress } from '#base';
+import type { Member } from '#serf';
 import { announcementOf } from '../../cluster/gossip/announcement.ts';
 import type { BackupContext } from '../backup-context.ts';
 import { type Follower, type LeaderReport, unknownSuccessor } from '../lease/possible-successors.ts';
 import { isExpectedToFailOver } from '../policy/failover-rule.ts';
 
-type Context = Pick<BackupContext, 'replica' | 'localNode'>;
+interface Context {
+  readonly replica: Pick<BackupContext['replica'], 'nameOf' | 'ensureLeaderConnected'> & {
+    readonly log: Pick<BackupContext['replica']['log'], 'id' | 'leader' | 'status'>;
+    readonly links: Pick<BackupContext['replica']['links'], 'ensureConnected'>;
+  };
+  readonly localNode: Pick<BackupContext['localNode'], 'membersOf'> & {
+    readonly openLog: { readonly cluster: string | undefined };
+    readonly serf: {
+      members(): readonly Pick<Member, 'address' | 'port' | 'status' | 'tags'>[];
+      localMember(): Pick<Member, 'tags'>;
+    };
+  };
+}
 
 /**
  * Describes the other members for the leader's `WriterLease`, including members that have left. Starts connecting to

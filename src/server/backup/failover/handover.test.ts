@@ -9,7 +9,7 @@ test('a seal ends with an expected error when the leader changes, so that its ta
     return () => {};
   };
   const handover = new Handover({
-    replica: { log: { onLeaderChange }, writeBatcher: { append: () => new Promise(() => {}) } },
+    replica: { log: { onLeaderChange }, writes: { writeBatcher: { append: () => new Promise(() => {}) } } },
     node: { leaderTerm: () => 1 },
     changes: { notify: () => {} },
   } as never);

@@ -90,7 +90,7 @@ export class Handover {
   }
 
   async #appendSeal({ isSealed }: { readonly isSealed: boolean }): Promise<void> {
-    const { log, writeBatcher } = this.#context.replica;
+    const { log, writes } = this.#context.replica;
     // Give up when leadership changes. Unlike a client, a failover must not keep waiting for the outcome.
     let stopWatching = (): void => {};
     const termEnded = new Promise((_, reject) => {
@@ -98,6 +98,7 @@ export class Handover {
         reject(new DcacheError('not-leader', 'the leader changed while sealing the cluster for a handover')),
       );
     });
-    await Promise.race([writeBatcher.append({ type: CommandType.seal, isSealed }), termEnded]).finally(stopWatching);
+    const appended = writes.writeBatcher.append({ type: CommandType.seal, isSealed });
+    await Promise.race([appended, termEnded]).finally(stopWatching);
   }
 }

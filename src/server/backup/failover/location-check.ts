@@ -211,7 +211,7 @@ export class LocationCheck {
       this.#mismatched.add(id);
       this.#confirmed.delete(id);
     }
-    this.#context.replica.health.update();
+    this.#context.replica.cluster.health.update();
   }
 
   #saveAndWarn(): void {

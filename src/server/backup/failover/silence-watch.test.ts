@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { silentLogger } from '#base';
 import { HandClock } from '#testing';
 import { timingOf } from '../timing.ts';
 import { SilenceWatch } from './silence-watch.ts';
@@ -11,22 +12,23 @@ function startWatch(backupTakeoverMs = 10_000) {
   const role = { term: 1 as number | undefined, isSealed: false };
   const warnings: string[] = [];
   const woken: string[] = [];
+  const timing = timingOf({ backupIntervalMs: 5_000, backupMaxAgeMs: 0, backupTakeoverMs });
   const context = {
     clock,
     chain,
     node: { leaderTerm: () => role.term },
     tasks: { signal: stopping.signal, errors: new Map(), wake: (task: string) => woken.push(task) },
-    timing: timingOf({ backupIntervalMs: 5_000, backupMaxAgeMs: 0, backupTakeoverMs } as never),
-    logger: { warn: (_: unknown, message: string) => warnings.push(message) },
+    timing,
+    logger: { ...silentLogger, warn: (_: unknown, message: string) => warnings.push(message) },
   };
-  const watch = new SilenceWatch(context as never, () => role.isSealed);
+  const watch = new SilenceWatch(context, () => role.isSealed);
   watch.start();
-  return { watch, clock, chain, role, warnings, woken, stopping };
+  return { watch, timing, clock, chain, role, warnings, woken, stopping };
 }
 
 test('polls without a response are an outage, which ends with the next response', () => {
-  const { watch, clock, chain, woken } = startWatch();
-  clock.pass(3_999);
+  const { watch, timing, clock, chain, woken } = startWatch();
+  clock.pass(timing.stepDownMs - 1);
   assert.deepEqual([watch.isOutage, woken], [false, []]);
   clock.pass(1);
   assert.deepEqual([watch.isOutage, woken], [true, ['access']]);
@@ -62,12 +64,15 @@ for (const takeoverMs of [3_000, 10_000]) {
 }
 
 test('a leader whose timers are always late still notices an outage', () => {
-  const { watch, clock } = startWatch();
+  const { watch, timing, clock } = startWatch();
   const outages = Array.from({ length: 20 }, () => {
     clock.pause(3_000);
     return watch.isOutage;
   });
-  assert.equal(outages.indexOf(true), 15);
+  // Each pause lets one timer run. The first check takes one timer, and each further check takes five.
+  const checks = timing.stepDownMs / timing.pollMs;
+  const pausesUntilOutage = 1 + 5 * (checks - 1);
+  assert.equal(outages.indexOf(true) + 1, pausesUntilOutage);
 });
 
 test('a follower and a leader that hands over expect no polls', () => {

@@ -4,7 +4,11 @@ import type { BackupContext } from '../backup-context.ts';
 const timersPerInterval = 5;
 const warnAfterMs = 10_000;
 
-type Context = Pick<BackupContext, 'chain' | 'node' | 'tasks' | 'timing' | 'clock' | 'logger'>;
+interface Context extends Pick<BackupContext, 'timing' | 'clock' | 'logger'> {
+  readonly chain: { readonly pollCount: number; readonly archive: { readonly url: string } };
+  readonly node: Pick<BackupContext['node'], 'leaderTerm'>;
+  readonly tasks: Pick<BackupContext['tasks'], 'signal' | 'errors' | 'wake'>;
+}
 
 /**
  * Detects an object store that drops packets. Nothing else shows this promptly: requests fail only after long retries,

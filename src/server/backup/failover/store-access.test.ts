@@ -26,7 +26,7 @@ function twoMembers() {
         tasks: { errors, repeat: (_name: string, _interval: unknown, run: () => void) => run() },
         timing: { pollMs: 1_000, stepDownMs: 4_000 },
       } as never,
-      silence as never,
+      silence,
       () => false,
     );
   const leader = accessOf(1);

@@ -22,7 +22,7 @@ const maxConfirmingMs = 20_000;
  */
 export class StoreAccess {
   readonly #context: Context;
-  readonly #silence: SilenceWatch;
+  readonly #silence: Pick<SilenceWatch, 'isOutage'>;
   readonly #isSealed: () => boolean;
   /** The monotonic time of the last check. */
   #lastCheckAtMs: number;
@@ -32,7 +32,7 @@ export class StoreAccess {
   #confirmingSinceMs: number | undefined;
 
   /** `isSealed` returns whether the cluster has stopped accepting writes in order to hand over its backup. */
-  constructor(context: Context, silence: SilenceWatch, isSealed: () => boolean) {
+  constructor(context: Context, silence: Pick<SilenceWatch, 'isOutage'>, isSealed: () => boolean) {
     this.#context = context;
     this.#silence = silence;
     this.#isSealed = isSealed;
@@ -106,7 +106,7 @@ export class StoreAccess {
     const successor =
       candidates.find((member) => voters.includes(raftIdOf(member))) ??
       candidates.find((member) => !announcementOf(member).declinesVote);
-    if (successor && (await replica.departure.transferTo(raftIdOf(successor), 'backup unreachable')))
+    if (successor && (await replica.cluster.departure.transferTo(raftIdOf(successor), 'backup unreachable')))
       logger.warn({}, `this node cannot use ${chain.archive.url}, so it transferred leadership to ${successor.name}`);
   }
 

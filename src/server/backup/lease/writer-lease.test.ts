@@ -5,7 +5,7 @@ import { timingOf } from '../timing.ts';
 import { type LeaderReport, unknownSuccessor } from './possible-successors.ts';
 import { WriterLease } from './writer-lease.ts';
 
-const timing = timingOf({ backupIntervalMs: 1_000, backupMaxAgeMs: 0, backupTakeoverMs: 10_000 } as never);
+const timing = timingOf({ backupIntervalMs: 1_000, backupMaxAgeMs: 0, backupTakeoverMs: 10_000 });
 
 /** Node 1 of three. It leads, both followers answer, and the object store is down. */
 class Node {
@@ -26,7 +26,7 @@ class Node {
       renewSignal: async () => {},
       storage: { delete: async () => {} },
     };
-    this.lease = new WriterLease(archive as never, timing, this.clock, {
+    this.lease = new WriterLease(archive, timing, this.clock, {
       term: () => this.term,
       followers: () =>
         this.members.map((id) => ({

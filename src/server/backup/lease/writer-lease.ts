@@ -4,6 +4,8 @@ import type { Timing } from '../timing.ts';
 import { LeaseClock } from './lease-clock.ts';
 import { type Follower, type LeaderReport, PossibleSuccessors, unknownSuccessor } from './possible-successors.ts';
 
+type Signals = Pick<Archive, 'readSignal' | 'renewSignal'> & { readonly storage: Pick<Archive['storage'], 'delete'> };
+
 /**
  * A lease that has just expired is `confirming`, and requests wait for its renewal. Once `expired`, they are rejected.
  */
@@ -43,7 +45,7 @@ const unknownProber = '';
  * responds. The lease expires at 9 s, and the learner claims the backup after 15 s.
  */
 export class WriterLease {
-  readonly #archive: Archive;
+  readonly #archive: Signals;
   readonly #timing: Timing;
   readonly #clock: Clock;
   readonly #holder: LeaseHolder;
@@ -64,7 +66,7 @@ export class WriterLease {
   readonly #probers = new Set<string>();
   #lastHeartbeatAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(archive: Archive, timing: Timing, clock: Clock, holder: LeaseHolder) {
+  constructor(archive: Signals, timing: Timing, clock: Clock, holder: LeaseHolder) {
     this.#archive = archive;
     this.#timing = timing;
     this.#clock = clock;

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '#base';
-import type { Member } from '#serf';
 import { HandClock, turn } from '#testing';
 import { encodeTags } from '../gossip/announcement.ts';
 import { type BootstrapCandidate, negotiateBootstrap, searchTimeoutMs } from './bootstrap-search.ts';
@@ -21,7 +20,7 @@ class Pool {
       ({ name: other, status: 'alive', tags: new Map(founder === undefined ? [] : [['founder', founder]]) }) as const;
     const parts: BootstrapCandidate = {
       name,
-      serf: { members: () => (answers() ? [...this.tags].map(member) : []) as unknown as Member[] },
+      serf: { members: () => (answers() ? [...this.tags].map(member) : []) },
       tryJoin:
         ask ??
         ((withinMs) =>

@@ -1,10 +1,10 @@
 import { type Clock, type Logger, pause, timeoutScale } from '#base';
-import type { Serf } from '#serf';
+import type { Pool, PoolMember } from '../gossip/announcement.ts';
 import { announcementOf } from '../gossip/announcement.ts';
 
 /** A node that may bootstrap the cluster, and its view of the gossip pool. */
 export interface BootstrapCandidate {
-  readonly serf: Pick<Serf, 'members'>;
+  readonly serf: Pool;
   /** This node's name. */
   readonly name: string;
   /** Contacts the `join` addresses, and resolves to whether a node responded within this time. */
@@ -109,6 +109,6 @@ function preferredBootstrapper(node: BootstrapCandidate): string | undefined {
   return searchingNodes.find(({ name }) => name < node.name)?.name;
 }
 
-function otherLiveMembers({ serf, name }: BootstrapCandidate): ReturnType<Serf['members']> {
+function otherLiveMembers({ serf, name }: BootstrapCandidate): PoolMember[] {
   return serf.members().filter((member) => member.name !== name && member.status === 'alive');
 }

@@ -7,7 +7,7 @@ const [older, own, younger] = [1, 2, 3].map((at) => datedClusterId('abcd', 1_000
 const both = [false, true];
 const leaderOf = (cluster: string) => ({
   name: cluster,
-  status: 'alive',
+  status: 'alive' as const,
   tags: new Map(Object.entries({ cluster, leads: 'yes' })),
 });
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '#base';
-import type { Member } from '#serf';
 import { HandClock } from '#testing';
+import type { PoolMember } from '../gossip/announcement.ts';
 import type { BackupView } from './cluster-action.ts';
 import { ClusterWatch, logRepeatIntervalMs } from './cluster-watch.ts';
 import { datedClusterId } from './seniority.ts';
@@ -23,7 +23,7 @@ function make(
   const { isNew = false, founds = !isNew, hasClientWrites = () => false, isStandalone = false } = parts;
   const adopted: string[] = [];
   const clock = new HandClock();
-  const members: Member[] = [];
+  const members: PoolMember[] = [];
   const ended: string[] = [];
   const said: string[] = [];
   const watch = new ClusterWatch({
@@ -43,12 +43,12 @@ function make(
   if (founds) watch.markBootstrapped();
   const see = (name: string, cluster: string, founder?: string): void => {
     const tags = new Map([['cluster', cluster], ...(founder === undefined ? [] : [['founder', founder] as const])]);
-    members.push({ name, status: 'alive', tags } as unknown as Member);
+    members.push({ name, status: 'alive', tags });
     void watch.poll();
   };
   const seeStandalone = (name: string, cluster: string): Promise<boolean> => {
     const tags = new Map(Object.entries({ cluster, founder: 'founded', standalone: 'yes' }));
-    members.push({ name, status: 'alive', tags } as unknown as Member);
+    members.push({ name, status: 'alive', tags });
     return watch.pollForCluster();
   };
   return { clock, members, ended, said, adopted, watch, see, seeStandalone };
@@ -203,8 +203,8 @@ test('an embedded node that sees two clusters without a leader says which one wi
 test('a new node that has seen two clusters does not choose while one of them only seems to have failed', async () => {
   const { clock, members, adopted, watch } = make({ isNew: true });
   const seeAlive = (...clusters: string[]): Promise<void> => {
-    const alive = clusters.map((name) => ({ name, status: 'alive', tags: new Map([['cluster', name]]) }));
-    members.splice(0, members.length, ...(alive as unknown as Member[]));
+    const alive = clusters.map((name): PoolMember => ({ name, status: 'alive', tags: new Map([['cluster', name]]) }));
+    members.splice(0, members.length, ...alive);
     return watch.poll();
   };
   await seeAlive('aaaa', 'cccc');
@@ -223,7 +223,7 @@ test('a new node that has seen two clusters does not choose while one of them on
 
 test('a new node reports two clusters at once, and founds none while it waits to choose', async () => {
   const { members, adopted, said, watch, see } = make({ isNew: true });
-  members.push({ name: 'g', status: 'alive', tags: new Map([['cluster', 'aaaa']]) } as unknown as Member);
+  members.push({ name: 'g', status: 'alive', tags: new Map([['cluster', 'aaaa']]) });
   see('h', 'cccc');
   assert.match(said.join(), /contains several clusters/);
   members.pop();

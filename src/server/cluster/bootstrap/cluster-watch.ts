@@ -1,13 +1,14 @@
 import { type Clock, type Logger, StartError, settingAdvice, settingName } from '#base';
-import type { ConflictReport, Member, Serf } from '#serf';
+import type { ConflictReport } from '#serf';
 import { bootstrapName } from '../../config/settings/names.ts';
 import type { LocalLog } from '../../log/local-log.ts';
+import type { Pool, PoolMember } from '../gossip/announcement.ts';
 import { announcementOf } from '../gossip/announcement.ts';
 import { type BackupView, type ClusterAction, decideAction, isRetired } from './cluster-action.ts';
 import { isOlder, SupersededError } from './seniority.ts';
 
 export interface ClusterWatchOptions {
-  readonly serf: Pick<Serf, 'members'>;
+  readonly serf: Pool;
   readonly log: Pick<LocalLog, 'cluster' | 'isDurable' | 'dataDir'>;
   /** This node's name. */
   readonly name: string;
@@ -192,7 +193,7 @@ export class ClusterWatch {
   }
 
   /** Returns the live members of the pool, excluding this node. */
-  #others(): Member[] {
+  #others(): PoolMember[] {
     return this.#options.serf.members().filter(({ name, status }) => name !== this.#options.name && status === 'alive');
   }
 
@@ -329,7 +330,7 @@ export class ClusterWatch {
   }
 
   /** Logs an attempt to join a standalone node. Both the joining node and the standalone node log it. */
-  #logStandalone(ownCluster: string | undefined, others: readonly Member[]): void {
+  #logStandalone(ownCluster: string | undefined, others: readonly PoolMember[]): void {
     const { isStandalone, logger } = this.#options;
     for (const member of others) {
       const { name } = member;
@@ -360,7 +361,7 @@ export class ClusterWatch {
 }
 
 /** The number of members of each cluster. */
-function countMembersByCluster(members: readonly Member[]): Map<string, number> {
+function countMembersByCluster(members: readonly PoolMember[]): Map<string, number> {
   const counts = new Map<string, number>();
   for (const { cluster } of members.map(announcementOf)) {
     if (cluster) counts.set(cluster, (counts.get(cluster) ?? 0) + 1);

@@ -8,7 +8,7 @@ const undated = 'f123456789abcdef';
 
 const member = (cluster: string, tags: Record<string, string> = {}) => ({
   name: 'n',
-  status: 'alive',
+  status: 'alive' as const,
   tags: new Map(Object.entries({ cluster, ...tags })),
 });
 

@@ -1,5 +1,5 @@
 import type { DiskKind } from '#backup';
-import { encodeTags as encodeMeta, maxMetaBytes } from '#serf';
+import { encodeTags as encodeMeta, type Member, maxMetaBytes } from '#serf';
 
 /** `backup/failover/store-access.ts` explains these states. */
 export type StoreAccessState = 'failing' | 'confirming' | 'expired' | 'reachable';
@@ -71,10 +71,10 @@ export interface Announcement {
 type Tags = ReadonlyMap<string, string>;
 
 /** A member of the gossip pool. */
-export interface PoolMember {
-  readonly name: string;
-  readonly status: string;
-  readonly tags: Tags;
+export type PoolMember = Pick<Member, 'name' | 'status' | 'tags'>;
+
+export interface Pool {
+  members(): readonly PoolMember[];
 }
 
 interface Codec<Value> {

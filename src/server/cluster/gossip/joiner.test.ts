@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '#base';
-import type { JoinReason, Seeker, SeekOptions } from '#serf';
+import type { JoinReason, SeekOptions } from '#serf';
 import { HandClock, turn } from '#testing';
 import { Joiner } from './joiner.ts';
 
@@ -23,7 +23,7 @@ function make(addresses: { host: string; port: number }[]) {
         stop: () => {
           search.isStopped = true;
         },
-      } as unknown as Seeker;
+      };
     },
   };
   const logger = {

@@ -2,9 +2,10 @@ import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
 import { timeoutScale } from '#base';
 import { HandClock } from '#testing';
+import { raftStatus } from '../../test/raft-status.ts';
 import { DownList } from '../membership/down-list.ts';
 import { WriteLosses } from '../recovery/write-losses.ts';
-import { ClusterHealth, type ClusterHealthOptions } from './cluster-health.ts';
+import { ClusterHealth } from './cluster-health.ts';
 import { decodeReport, encodeReport, type HealthReport } from './health-report.ts';
 
 const longSeconds = 10 * timeoutScale;
@@ -22,28 +23,19 @@ const assessment = {
 /** One of two voters. Node 1 leads. */
 function member(id: 1 | 2) {
   const clock = new HandClock();
-  const status = {
-    id,
-    leader: 1,
-    term: 1,
-    appliedTerm: 1,
-    appliedIndex: 0,
-    commitIndex: 0,
-    lastIndex: 0,
-    writingForMs: 0,
-    isDiskFull: false,
-    forsaken: new Set(),
-    progress: id === 1 ? [{ id: 2, matchIndex: 0 }] : [],
-    confState: { voters: [1, 2], votersOutgoing: [], learners: [] },
-  };
-  const log = { id, isLeader: id === 1, leader: () => 1, status: () => status, node: {} };
+  const progress =
+    id === 1
+      ? [{ id: 2, matchIndex: 0, isLearner: false, isActive: false, state: 'probe', hasRoom: true } as const]
+      : [];
+  const status = { ...raftStatus({ voters: [1, 2] }, { id, leader: 1, term: 1, appliedTerm: 1, progress }) };
+  const log = { id, isLeader: id === 1, leader: () => 1, status: () => status, node: { rejectsForSpace: false } };
   const down = new DownList(() => 'c');
   const sent: HealthReport[] = [];
   const lostNodes = { down, poll: mock.fn() };
   const writeLosses = new WriteLosses();
   const memory = { keptBytes: 0, maxBytes: 1, refusals: 0 };
   const health = new ClusterHealth({
-    log: log as unknown as ClusterHealthOptions['log'],
+    log,
     links: {
       sendFrame: (_to, _kind, bytes) => {
         sent.push(decodeReport(bytes));

@@ -32,7 +32,9 @@ const unknownAssessment: Assessment = {
 };
 
 export interface ClusterHealthOptions {
-  readonly log: RaftReplicatedLog;
+  readonly log: Pick<RaftReplicatedLog, 'id' | 'isLeader' | 'leader' | 'status'> & {
+    readonly node: { readonly rejectsForSpace: boolean };
+  };
   readonly links: Pick<Peers, 'sendFrame' | 'ensureConnected'>;
   readonly gossip: () => readonly PoolMember[];
   readonly nameOf: (id: number) => string | undefined;

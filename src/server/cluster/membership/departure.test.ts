@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { MembershipChange, RaftStatus } from '#raft';
+import type { MembershipChange } from '#raft';
 import { HandClock, turn } from '#testing';
-import type { ReplicatedLog } from '../../log/replicated-log.ts';
+import type { MemberLog } from '../../log/replicated-log.ts';
+import { raftStatus } from '../../test/raft-status.ts';
 import { ForwardFrame } from '../peers/forwarder.ts';
 import { Departure, departureResponse } from './departure.ts';
 
@@ -19,7 +20,7 @@ function make(voters: number[], leader: number, learners: number[] = []) {
     transferArguments: [] as unknown[],
     transfer: async (): Promise<void> => {},
   };
-  const log = {
+  const log: MemberLog = {
     id: 1,
     leader: () => state.leader,
     status: () => {
@@ -29,20 +30,23 @@ function make(voters: number[], leader: number, learners: number[] = []) {
         isLearner: learners.includes(id),
         isActive: !state.failed.includes(id),
         matchIndex: id,
+        state: 'replicate' as const,
+        hasRoom: true,
       }));
-      return { confState: { voters, learners }, progress } as unknown as RaftStatus;
+      return raftStatus({ voters, learners }, { progress });
     },
     changeMember: async ({ type, id }: MembershipChange) => {
       assert.equal(type, 'promote');
       state.learners = state.learners.filter((one) => one !== id);
       state.voters = [...state.voters, id];
+      return log.status().confState;
     },
     transferLeadership: async (...asked: unknown[]) => {
       state.transferArguments = asked;
       state.transfers++;
       await state.transfer();
     },
-  } as unknown as ReplicatedLog;
+  };
   const sender = {
     sendFrame: (to: number, kind: number) => {
       assert.equal(kind, ForwardFrame.leaveRequest);

@@ -1,6 +1,6 @@
 import { ByteReader, ByteWriter, type Clock, pause } from '#base';
 import type { TransferReason } from '#raft';
-import type { ReplicatedLog } from '../../log/replicated-log.ts';
+import type { MemberLog } from '../../log/replicated-log.ts';
 import { ForwardFrame, type FrameSender } from '../peers/forwarder.ts';
 import type { Membership } from './membership.ts';
 
@@ -49,13 +49,13 @@ export type DepartureResult = 'left' | 'last' | 'unheard';
  * This class also transfers leadership for a node that remains a member (`transferLeadership` and `transferTo`).
  */
 export class Departure {
-  readonly #log: ReplicatedLog;
+  readonly #log: MemberLog;
   readonly #sender: FrameSender;
   readonly #clock: Clock;
   readonly #membership: Pick<Membership, 'hasLeavingVoters'>;
   #onResponse: ((isRemoved: boolean) => void) | undefined;
 
-  constructor(log: ReplicatedLog, sender: FrameSender, clock: Clock, membership: Pick<Membership, 'hasLeavingVoters'>) {
+  constructor(log: MemberLog, sender: FrameSender, clock: Clock, membership: Pick<Membership, 'hasLeavingVoters'>) {
     this.#log = log;
     this.#sender = sender;
     this.#clock = clock;

@@ -3,11 +3,14 @@ import { test } from 'node:test';
 import { ByteReader, ByteWriter, type Logger, silentLogger } from '#base';
 import { DcacheError, type ErrorCode } from '#protocol';
 import { ConfChangeType, type ConfState, type MembershipChange, RaftError, type RaftStatus } from '#raft';
-import type { Member } from '#serf';
 import { Directory, readIdentity, writeIdentity } from '#state';
 import { HandClock, turn } from '#testing';
-import { RaftReplicatedLog, type ReplicatedLog } from '../../log/replicated-log.ts';
+import { RaftReplicatedLog } from '../../log/replicated-log.ts';
+import { raftStatus } from '../../test/raft-status.ts';
+import type { PoolMember } from '../gossip/announcement.ts';
 import { Membership } from './membership.ts';
+
+type Member = PoolMember & { readonly port: number };
 
 const member = (
   name: string,
@@ -15,18 +18,18 @@ const member = (
   status: Member['status'] = 'alive',
   cluster = 'c',
   tags: Readonly<Record<string, string>> = {},
-): Member =>
-  ({
-    name,
-    status,
-    tags: new Map([
-      ['voters', '5'],
-      ['raft_id', String(raftId)],
-      ['cluster', cluster],
-      ['rpc_addr', `${name}:9200`],
-      ...Object.entries(tags),
-    ]),
-  }) as unknown as Member;
+): Member => ({
+  name,
+  port: 9000,
+  status,
+  tags: new Map([
+    ['voters', '5'],
+    ['raft_id', String(raftId)],
+    ['cluster', cluster],
+    ['rpc_addr', `${name}:9200`],
+    ...Object.entries(tags),
+  ]),
+});
 
 /** A log. The test completes or fails its membership changes. */
 class FakeLog {
@@ -48,18 +51,22 @@ class FakeLog {
 
   status(): RaftStatus {
     const ids = [...this.voters, ...this.learners];
-    return {
-      term: this.term,
-      appliedIndex: this.appliedIndex,
-      lastIndex: this.lastIndex,
-      forsaken: new Set(),
-      confState: { voters: this.voters, learners: this.learners, votersOutgoing: [], learnersNext: [] },
-      progress: ids.map((id) => ({
-        id,
-        isActive: !this.silent.has(id),
-        matchIndex: Math.max(0, this.lastIndex - (this.lagging.has(id) ? 257 : 256)),
-      })),
-    } as unknown as RaftStatus;
+    return raftStatus(
+      { voters: this.voters, learners: this.learners },
+      {
+        term: this.term,
+        appliedIndex: this.appliedIndex,
+        lastIndex: this.lastIndex,
+        progress: ids.map((id) => ({
+          id,
+          isLearner: this.learners.includes(id),
+          state: 'replicate',
+          hasRoom: true,
+          isActive: !this.silent.has(id),
+          matchIndex: Math.max(0, this.lastIndex - (this.lagging.has(id) ? 257 : 256)),
+        })),
+      },
+    );
   }
 
   changeMember(change: MembershipChange): Promise<ConfState> {
@@ -67,6 +74,10 @@ class FakeLog {
     return new Promise((resolve, reject) =>
       this.under.push({ resolve: () => resolve(this.status().confState), reject }),
     );
+  }
+
+  transferLeadership(): Promise<void> {
+    assert.fail('the leadership was transferred');
   }
 
   /** Completes the pending change. */
@@ -98,7 +109,7 @@ function make(members: Member[], logger: Logger = silentLogger, appendProbe?: ()
     log.lastIndex += 257;
   };
   const membership = new Membership({
-    log: log as unknown as ReplicatedLog,
+    log,
     serf: { members: () => state.members },
     directory: () => state.directory,
     cluster: () => state.cluster,
@@ -416,9 +427,13 @@ test('a member that gossip does not know at all is removed after the grace time'
 });
 
 test('gossip members that are not dcache nodes are ignored', () => {
-  const stranger = { name: 'web', status: 'alive', tags: new Map([['role', 'web']]) } as unknown as Member;
-  const odd = (tag: string): Member =>
-    ({ name: `odd${tag}`, status: 'alive', tags: new Map([['raft_id', tag]]) }) as unknown as Member;
+  const stranger: Member = { name: 'web', port: 9000, status: 'alive', tags: new Map([['role', 'web']]) };
+  const odd = (tag: string): Member => ({
+    name: `odd${tag}`,
+    port: 9000,
+    status: 'alive',
+    tags: new Map([['raft_id', tag]]),
+  });
   const { log, clock, membership } = make([stranger, odd('x'), odd('-1'), odd('0'), odd('1.5'), odd('9e99')]);
   clock.pass(1_000);
   assert.deepEqual(membership.observeGossip(), []);

@@ -1,9 +1,9 @@
 import { assert, ByteWriter, type Clock, type Logger, Pulse } from '#base';
 import { DcacheError, type ErrorCode } from '#protocol/commands';
 import { ConfChangeType, type ConfChangeV2, RaftError } from '#raft';
-import type { Member, Serf } from '#serf';
 import { type Directory, writeIdentity } from '#state';
-import type { ReplicatedLog } from '../../log/replicated-log.ts';
+import type { MemberLog } from '../../log/replicated-log.ts';
+import type { PoolMember } from '../gossip/announcement.ts';
 import { announcementOf } from '../gossip/announcement.ts';
 import { ChangeBackoff } from './change-backoff.ts';
 import { LeaveRequests } from './leave-requests.ts';
@@ -14,8 +14,8 @@ import type { VoterView } from './standing.ts';
 import { stableAfterMs, targetVoterCount } from './voters.ts';
 
 export interface MembershipOptions {
-  readonly log: ReplicatedLog;
-  readonly serf: Pick<Serf, 'members'>;
+  readonly log: MemberLog;
+  readonly serf: { members(): readonly (PoolMember & { readonly port: number })[] };
   readonly directory: () => Directory;
   readonly cluster: () => string | undefined;
   /**
@@ -469,7 +469,7 @@ export class Membership {
   }
 
   /** Records a member's status, and returns when it began. `missed` means that gossip does not list the member. */
-  #trackStatus(id: number, status: Member['status'] | 'missed'): number {
+  #trackStatus(id: number, status: PoolMember['status'] | 'missed'): number {
     const record = this.#statusTimes.get(id);
     if (record?.status === status) return record.sinceMs;
     const sinceMs = this.#options.clock.monotonicMs();

@@ -3,11 +3,13 @@ import { test } from 'node:test';
 import { HandClock, turn } from '#testing';
 import { TaskLink } from './task-link.ts';
 
+const sender = { sendFrame: () => assert.fail('a request was sent') };
+
 test('large results wait for a full connection as long as it is open', async () => {
   for (const isBroken of [false, true]) {
     const clock = new HandClock();
     const log = { id: 2, leader: () => 1, leaderTerm: 1 };
-    const link = new TaskLink({ sender: {} as never, log, waitForLeader: turn, clock });
+    const link = new TaskLink({ sender, log, waitForLeader: turn, clock });
     const results = Buffer.alloc(2_500_000, 'abc');
     const received: Uint8Array[] = [];
     let isFull = true;
@@ -31,7 +33,7 @@ test('large results wait for a full connection as long as it is open', async () 
 
 test('no state is kept for nodes that have disconnected', () => {
   const log = { id: 1, leader: () => 1, leaderTerm: 1 };
-  const link = new TaskLink({ sender: {} as never, log, waitForLeader: turn, clock: new HandClock() });
+  const link = new TaskLink({ sender, log, waitForLeader: turn, clock: new HandClock() });
   link.receive(2, new Uint8Array(), () => true);
   assert.equal(link.trackedNodes, 1);
   for (const id of [2, 3]) link.linkDown(id);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { RaftStatus } from '#raft';
 import { HandClock, turn } from '#testing';
+import { raftStatus } from '../../test/raft-status.ts';
 import type { GossipMember } from '../membership/membership-view.ts';
 import { LeaveNotices } from './leave-notices.ts';
 
@@ -12,9 +12,9 @@ function make() {
   const ids = [1, 2, 3, 4];
   const nodes: LeaveNotices[] = [];
   for (const id of ids) {
-    const status = { lastTerm: 2, lastIndex: 10 * id, confState: { voters: [1, 2, 3], learners: [] } };
+    const status = raftStatus({ voters: [1, 2, 3] }, { id, lastTerm: 2, lastIndex: 10 * id });
     nodes[id] = new LeaveNotices({
-      log: { id, status: () => status as unknown as RaftStatus, retire: () => void state.retired.push(id) },
+      log: { id, status: () => status, retire: () => void state.retired.push(id) },
       links: {
         ensureConnected: (to) => !state.cut.has(`${id}>${to}`),
         sendFrame: (to, _, payload) => {

@@ -4,6 +4,7 @@ import { ByteWriter, silentLogger } from '#base';
 import { CommandType, decodeLogEntry, idempotentSalvageLevel } from '#protocol/commands';
 import type { EvictionPolicy } from '#store';
 import { HandClock } from '#testing';
+import { raftStatus } from '../../test/raft-status.ts';
 import { describeResetObstacle, Recovery, type RecoveryOptions } from './recovery.ts';
 
 test('a cluster without a majority announces a failover only if its backup is shared', () => {
@@ -16,27 +17,39 @@ test('a cluster without a majority announces a failover only if its backup is sh
 /** Creates the recovery of voter `a`, whose partners `b` and `c` have restarted. */
 function survivor(options: Partial<RecoveryOptions>, onEntry: (entry: Uint8Array) => void = () => {}): Recovery {
   const names = ['a', 'b', 'c'];
-  const confState = { voters: [1, 2, 3], votersOutgoing: [], learners: [] };
+  const gossip = {
+    status: 'alive',
+    sinceMs: 0,
+    cluster: 'c',
+    rpcAddr: '',
+    zone: '',
+    mayVote: true,
+    voterLimit: undefined,
+  } as const;
   const recovery = new Recovery({
     log: {
       id: 1,
       leader: () => 0,
-      status: () => ({ confState, forsaken: new Set(), lastTerm: 1, lastIndex: 9, commitIndex: 9, appliedIndex: 9 }),
+      status: () => raftStatus({ voters: [1, 2, 3] }, { lastTerm: 1, lastIndex: 9, commitIndex: 9, appliedIndex: 9 }),
       pendingMembers: () => [],
-      forsakeVoters: (_: unknown, data: Uint8Array) => onEntry(data),
+      forsakeVoters: (_, data) => onEntry(data!),
     },
-    members: () => [1, 12, 13].map((raftId, at) => ({ raftId, name: names[at], status: 'alive' })),
+    members: () => [1, 12, 13].map((raftId, at) => ({ raftId, name: names[at]!, ...gossip })),
     leaveNotices: new Map(),
-    links: { ensureConnected: () => true, sendFrame: () => {} },
-    directory: () => new Map(names.map((name, at) => [at + 1, { name }])),
+    links: { ensureConnected: () => true, sendFrame: () => 'sent' },
+    directory: () => new Map(names.map((name, at) => [at + 1, { name, rpcAddr: '' }])),
     time: { stamp: () => 1 },
     libraries: () => undefined,
+    eviction: () => 'none',
+    featureOf: () => undefined,
+    onAbandoned: () => assert.fail('the node was abandoned'),
+    onTakeover: () => {},
     isInMemory: true,
     resetObstacle: () => undefined,
     clock: new HandClock(),
     logger: silentLogger,
     ...options,
-  } as unknown as RecoveryOptions);
+  });
   const emptyInMemory = new ByteWriter().u8(1).u64(0).u64(0).u64(0).u64(0).copy();
   for (const id of [12, 13]) recovery.receive(id, emptyInMemory);
   return recovery;

@@ -29,7 +29,7 @@ export interface RecoveryOptions {
   readonly members: () => readonly GossipMember[];
   readonly leaveNotices: ReadonlyMap<number, LeaveNotice>;
   readonly links: MemberLinks;
-  readonly directory: () => Directory;
+  readonly directory: () => Pick<Directory, 'get'>;
   readonly time: Pick<LogTime, 'stamp'>;
   /** Returns the value of `librariesKey`: the functions and stored settings, which survive a reset of the data. */
   readonly libraries: () => Uint8Array | undefined;

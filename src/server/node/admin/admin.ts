@@ -116,14 +116,14 @@ export class Admin implements AdminHandler {
    * node down, so that the caller can send its reply first.
    */
   async leave(id: string | undefined): Promise<(() => void) | undefined> {
-    const { log, router, departure } = await this.#admitMemberChange();
+    const { log, router, cluster } = await this.#admitMemberChange();
     if (id !== undefined && id !== this.#context.settings.id) {
       this.#checkIsLeader(log, router.servers());
       await this.#readBarrier(router);
       await this.#removeDead(id);
       return undefined;
     }
-    const result = await departure.leave();
+    const result = await cluster.departure.leave();
     if (result === 'last')
       throw new DcacheError(
         'precondition-failed',
@@ -253,13 +253,13 @@ export class Admin implements AdminHandler {
    * gossip, so that it is no longer reported as lost. Rejects for a live member, which would rejoin immediately.
    */
   async #removeDead(name: string): Promise<void> {
-    const { log, membership, lostNodes, links } = await this.#admitMemberChange();
+    const { log, links, cluster: members } = await this.#admitMemberChange();
     const id = this.#findMemberId(name, log);
     const { cluster } = this.diagnostics.identity();
-    const gossipMember = membership
+    const gossipMember = members.membership
       .observeGossip()
       .find((member) => (id === undefined ? member.name === name && member.cluster === cluster : member.raftId === id));
-    const hasFailed = gossipMember?.status === 'failed' || lostNodes.list().includes(name);
+    const hasFailed = gossipMember?.status === 'failed' || members.lostNodes.list().includes(name);
     if (id === undefined && !hasFailed) throw new DcacheError('not-found', `${name} is not a member of this cluster`);
     // Gossip takes several seconds to notice that a durable node has stopped.
     const hasExited = id !== undefined && links.hasExited?.(id) === true;
@@ -268,8 +268,8 @@ export class Admin implements AdminHandler {
         'precondition-failed',
         `${name} is alive at ${gossipMember.rpcAddr}; send the leave request to that node`,
       );
-    if (id !== undefined) await membership.remove(id, 'client');
-    lostNodes.forget(name);
+    if (id !== undefined) await members.membership.remove(id, 'client');
+    members.lostNodes.forget(name);
     // Other nodes may have seen a failure that happened before this node started.
     if (hasFailed || hasExited || !gossipMember) await this.#gossip.forceLeave(name);
     this.#context.logger.info({ id: name }, "removed a member at a client's request");

@@ -5,7 +5,7 @@ import { BacklogState } from './stream-codec.ts';
 
 function continues(members: number, isOnlyVoter: boolean, ...standings: (keyof typeof BacklogState)[]): boolean {
   const start = { term: 1, number: 5, coveredIndex: 0 };
-  const slice = { after: start, start, batches: [] } as never;
+  const slice = { after: start, start, batches: [] };
   const reports = standings.map((name) => ({ backlogState: BacklogState[name], slice }));
   return continuationOf({ term: 2, members, isOnlyVoter, publishingIndex: 0, reports }) !== undefined;
 }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HandClock, turn } from '#testing';
+import { raftStatus } from '../../test/raft-status.ts';
 import { MessageStream } from './message-stream.ts';
 
 // The simulation checks the order and the completeness of messages: `sim/nodes/messages.ts`.
@@ -13,10 +14,10 @@ test('a new leader whose log has refused its first barrier still delivers the me
     leaderTerm: 2,
     leader: () => 1,
     settled: () => (log.isSettled ? undefined : Promise.reject(new Error('too many barriers'))),
-    status: () => ({ forsaken: new Set(), confState: { voters: [1], votersOutgoing: [], learners: [2] } }),
+    status: () => raftStatus({ voters: [1], learners: [2] }),
   };
   const stream = new MessageStream({
-    log: log as never,
+    log,
     links: { sendFrame: () => 'sent', sendInOrder: () => 'sent' },
     backlogBytes: 1_048_576,
     requestTimeoutMs: 5_000,
