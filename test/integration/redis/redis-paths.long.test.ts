@@ -142,7 +142,7 @@ function newerCaseOf(seed: number): readonly Words[] {
 }
 
 /**
- * Removes the differences to the events of Redis that docs/redis-commands.md lists: those of LTRIM, of MSET with a repeated key, of RESTORE with a
+ * Removes the differences to the events of Redis that docs/design/messages.md lists: those of LTRIM, of MSET with a repeated key, of RESTORE with a
  * TTL, and of BITFIELD with a high offset.
  */
 function likeRedis(events: readonly string[], commands: readonly Words[]): string {
