@@ -413,8 +413,11 @@ test('the page of a node with tokens is locked until a valid token is entered, a
 }, async (context) => {
   const folder = temporaryDirectory('dcache-page-token-');
   const file = join(folder, 'tokens');
-  await writeFile(file, 'may-read-and-write-1\nread may-only-read-key-2\n');
-  const node = (await Node.create('locked', ['--auth-token-file', file])).start('--bootstrap');
+  await writeFile(
+    file,
+    'may-read-and-write-1\nread may-only-read-key-2\nname=shop role=write db=3,4 has-two-databases-3\n',
+  );
+  const node = (await Node.create('locked', ['--resp', '--auth-token-file', file])).start('--bootstrap');
   context.after(() => node.kill());
   await eventually('it is ready', async () => (await http(node.rpcPort, 'GET', '/-/ready')).status === 200);
   const { page } = await open(context, { viewport: { width: 375, height: 812 } });
@@ -459,8 +462,11 @@ test('the page of a node with tokens is locked until a valid token is entered, a
   await state('Healthy');
   assert.ok(!page.url().includes('may-only-read'), 'nor does it get into the address');
   assert.equal(await text(page, 'user-name'), 'line-2 (read)');
-  assert.match(await text(page, 'callers'), /line-2\tread\t\t0\t.* ago/);
+  assert.match(await text(page, 'callers'), /line-2\tread\t\t\t\t0\t.* ago/);
   assert.match(await text(page, 'callers'), /line-1\tadmin.*unused/);
+  const asShop = { headers: { authorization: 'Bearer has-two-databases-3' }, body: 'x'.repeat(2 ** 20) };
+  await http(node.rpcPort, 'POST', '/-/redis/set/report', asShop);
+  await shows(page, '#callers', /\tDatabases\tMemory\t.*\nshop\twrite\t\t3,4\t1(\.0)? MiB\t/s);
   assert.ok((await page.evaluate<number>('document.documentElement.scrollWidth')) <= 375);
   await page.click('#raw a[href$=status]');
   await page.waitForURL(/^blob:/);
