@@ -84,6 +84,13 @@ describe('the page for a cluster in production', { skip }, () => {
     assert.deepEqual(counts.map(Number), [1, 2, 3, 4, 1]);
   });
 
+  test('PHP keeps a session', async () => {
+    writeFileSync(join(front.home, 'php.ini'), blocksOf('ini')[0]!);
+    await inSession('sed -i "s/TOKEN/$(cat blog.token)/" ~/php.ini');
+    const program = `<?php session_id('reader'); session_start(); echo session_module_name(), $_SESSION['views'] = ($_SESSION['views'] ?? 0) + 1;`;
+    for (const views of ['redis1', 'redis2']) assert.equal(await inSession('php -c ~/php.ini', program), views);
+  });
+
   test("Rails caches a page, and clears its cache without the application's other data", async () => {
     const program = `
       require 'active_support/all'
