@@ -61,6 +61,26 @@ test('tenants share a cluster, through a follower with I/O threads', async (t) =
     assert.deepEqual((await a.send('CLIENT', 'LIST')).match(/name=of-\w|db=[1-9]/g), ['name=of-a']);
   });
 
+  await t.test("a tracked key is invalidated through REDIRECT, also after a neighbor's FLUSHDB", async () => {
+    const target = await login(follower, 'a');
+    const id = (await target.send('CLIENT', 'ID')).slice(1, -2);
+    await target.send('SUBSCRIBE', '__redis__:invalidate');
+    await login(follower, 'a', ['CLIENT', 'TRACKING', 'ON', 'REDIRECT', id], ['GET', 'tracked']);
+    await login(follower, 'b', ['SELECT', 1], ['SET', 'tracked', 1], ['FLUSHDB']);
+    await login(follower, 'a', ['SET', 'tracked', 1]);
+    await eventually('it arrives', async () => {
+      const reply = await target.send('PING');
+      return reply === `*3\r\n${bulk('message')}${bulk('__redis__:invalidate')}*1\r\n${bulk('tracked')}`;
+    });
+  });
+
+  await t.test("an expiry is announced under the tenant's own database number", async () => {
+    const subscriber = await login(follower, 'a', ['CONFIG', 'SET', 'notify-keyspace-events', 'Ex']);
+    await subscriber.send('PSUBSCRIBE', '__keyevent@*');
+    await login(follower, 'a', ['SELECT', 1], ['SET', 'brief', 1, 'PX', 1]);
+    assert.ok((await subscriber.next()).endsWith(`${bulk('__keyevent@1__:expired')}${bulk('brief')}`));
+  });
+
   await t.test('a rejected SELECT closes the connection, and nothing behind it runs', async () => {
     for (const calls of [
       [['SELECT', 2]],
