@@ -167,6 +167,7 @@ export class TenantCalls {
   #value(name: string): string | number {
     const other = rawPrefix(5);
     if (/^(db|destination-db|index\d?)$/.test(name)) return this.#isPlain ? 1 : this.#pick([0, 1, 2, 3, 5, 6, 16, -1]);
+    if (/channel/.test(name) && this.#isPlain) return 'news';
     if (/channel/.test(name)) return this.#pick(['news', `${other}news`, '__keyevent@0__:set', '+switch-master']);
     if (/pattern/.test(name)) return this.#pick(['*', `${other}*`, 'string2*', `${other}hash2*->m`, '[^a]*']);
     if (name === 'timeout') return this.#group === 'server' ? 1 : 0.001;
