@@ -20,13 +20,15 @@ async function pagesIn(folder: string): Promise<string[]> {
   return (await readdir(join(root, folder))).filter((file) => file.endsWith('.md')).map((file) => `${folder}/${file}`);
 }
 
-/** The recipes, the examples for test runners and the embedded Redis are in examples/. They, Upstash's clients, the backup and the samples with BullMQ, bson or Drizzle have tests of their own. */
+/** The recipes, the examples for test runners and the embedded Redis are in examples/. They, Upstash's clients, the backup, the production cluster and the samples with BullMQ, bson or Drizzle have tests of their own. */
 async function samplesOf(...languages: readonly string[]): Promise<readonly Sample[]> {
   const docs = (await Promise.all(['docs', 'docs/bcache'].map(pagesIn)))
     .flat()
     .filter(
       (page) =>
-        !/^docs\/(backup|recipes|testing-with-redis|embedded|guarantees|production|rest|server)\.md$/.test(page),
+        !/^docs\/(backup|cluster|recipes|testing-with-redis|embedded|guarantees|production|rest|server)\.md$/.test(
+          page,
+        ),
     );
   const found: Sample[] = [];
   for (const page of [
