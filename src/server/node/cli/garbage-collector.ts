@@ -1,10 +1,7 @@
 import { constants, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { currentHost, systemClock, totalLentLargeBytes } from '#base';
-import { freeUnused } from '../../replica/memory-return.ts';
-import { processCpuMs } from '../../serving/process-cpu.ts';
+import { currentHost, totalLentLargeBytes } from '#base';
 import { defaultGrowthPercent, growthForLargeValues } from './heap-growth.ts';
-import { collectWhenQuiet } from './quiet-collection.ts';
 
 const growthFlag = (percent: number): string => `--heap-growing-percent=${percent}`;
 
@@ -43,12 +40,6 @@ export function tuneGarbageCollector(readLimitBytes: () => number): void {
   for (const flag of ownFlags) setFlagsFromString(flag);
   if (ownFlags.includes(growthFlag(defaultGrowthPercent))) adaptHeapGrowth(readLimitBytes);
   if (!userFlags.some((flag) => /(semi|new)[-_]space/.test(flag))) limitYoungGeneration();
-  const meters = {
-    cpuMs: processCpuMs,
-    residentBytes: () => process.memoryUsage.rss(),
-    heapBytes: () => getHeapStatistics().used_heap_size,
-  };
-  collectWhenQuiet(systemClock, meters, freeUnused);
 }
 
 /** After each full collection, chooses the heap growth that suits the traffic since the previous one. */
