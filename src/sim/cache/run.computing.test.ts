@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { recencyEvictionLevel } from '#protocol';
 import { onlyInFullRun } from '#testing';
-import { explore } from '../test/runs.ts';
+import { everyRun, explore } from '../test/runs.ts';
 import { cacheMutations } from './replica.ts';
 import { simulateCache } from './run.ts';
 
@@ -20,11 +20,13 @@ for (const eviction of policies)
       return result;
     };
     await explore(run, {
-      'a run with a snapshot, in which each replica expires, evicts and is compared often': (result) =>
-        result.snapshots >= 1 &&
-        Math.min(...result.expirations) > 100 &&
-        (eviction === 'none' || Math.min(...result.evictions) > 100) &&
-        Math.min(...result.compared) > 50,
+      'runs with a snapshot, in which each replica expires, evicts and is compared often': everyRun(
+        (result) =>
+          result.snapshots >= 1 &&
+          Math.min(...result.expirations) > 100 &&
+          (eviction === 'none' || Math.min(...result.evictions) > 100) &&
+          Math.min(...result.compared) > 50,
+      ),
     });
   });
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { onlyInFullRun, seeds } from '#testing';
-import { holdEpisode, holdFailover } from '../test/runs.ts';
+import { isFullRun, onlyInFullRun, seeds } from '#testing';
+import { holdEachCase, holdEpisode, holdFailover } from '../test/runs.ts';
 import { type Case, enumerate } from './choices.ts';
 
 /** Tries each combination of victims. Returns the promised number of failures. */
@@ -48,16 +48,20 @@ for (const episode of ['separate backups', 'return after a takeover'])
   test(`the cluster does not split in the episode "${episode}"`, () => holdEpisode(episode));
 
 for (const fault of ['full log', 'full volume', 'slow', 'hung', 'slow and busy', 'slow machine'])
-  test(
-    `the health signals agree with real requests for the disk fault "${fault}"`,
-    {
-      skip: fault.startsWith('slow ') && onlyInFullRun,
-    },
-    () => holdEpisode('disk faults', { fault }, {}, 2),
-  );
+  test(`the health signals agree with real requests for the disk fault "${fault}"`, {
+    skip: fault.startsWith('slow ') && onlyInFullRun,
+  }, async () => {
+    await holdEachCase('disk faults', { fault }, isFullRun ? ['size', 'extent', 'role'] : ['extent']);
+    await holdEpisode('disk faults', { fault });
+  });
 
-test('a server that cannot serve sends its clients away if, and only if, other nodes can', () =>
-  holdEpisode('failed node', {}, {}, 5));
+test('a server that cannot serve sends its clients away if, and only if, other nodes can', async () => {
+  await holdEachCase('failed node', { kind: 'server' }, isFullRun ? ['fault', 'role', 'size'] : ['fault']);
+  await holdFailover(1, 'failed node', { kind: 'embedded', fault: 'hung disk', role: 'follower' });
+  await holdEpisode('failed node', {}, {}, 3);
+});
 
-test('a write that its client has abandoned never undoes a newer one, wherever it waits', () =>
-  holdEpisode('abandoned writes', {}, {}, 3));
+test('a write that its client has abandoned never undoes a newer one, wherever it waits', async () => {
+  await holdEachCase('abandoned writes', {}, isFullRun ? ['place', 'write', 'role'] : ['place']);
+  await holdEpisode('abandoned writes');
+});

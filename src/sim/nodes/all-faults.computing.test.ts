@@ -1,5 +1,5 @@
 import { test } from 'node:test';
-import { events, hold } from '../test/runs.ts';
+import { events, hold, onAverage, someRun } from '../test/runs.ts';
 import { applicationEvents } from './applications.ts';
 import { countedEvents } from './faults.ts';
 
@@ -12,11 +12,13 @@ test('complete nodes keep all guarantees to their clients under all faults, and 
     {},
     {
       ...events(...usualEvents, ...applicationEvents, 'read under the lease of a follower'),
-      'a busy run': ({ operations, changes, crashes }) => operations > 60 && changes > 2 && crashes > 1,
-      leases: ({ usesLease }) => usesLease,
-      'no leases': ({ usesLease }) => !usesLease,
-      disks: ({ isDurable }) => isDurable,
-      'no disks': ({ isDurable }) => !isDurable,
+      operations: onAverage('operations', 60),
+      changes: onAverage('changes', 2),
+      crashes: onAverage('crashes', 1),
+      leases: someRun(({ usesLease }) => usesLease),
+      'no leases': someRun(({ usesLease }) => !usesLease),
+      disks: someRun(({ isDurable }) => isDurable),
+      'no disks': someRun(({ isDurable }) => !isDurable),
     },
     25,
   );

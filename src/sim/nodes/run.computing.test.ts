@@ -3,7 +3,17 @@ import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { eventually, onlyInFullRun, seeds, turn } from '#testing';
-import { counted, events, explore, hold, runApart } from '../test/runs.ts';
+import {
+  counted,
+  events,
+  everyRun,
+  explore,
+  frequentEvents,
+  hold,
+  onAverage,
+  runApart,
+  someRun,
+} from '../test/runs.ts';
 import { aheadEvents, aheadRuns } from './ahead-of-disk.ts';
 import { lossFaults } from './faults.ts';
 import { pipelineEvents, pipelineRuns } from './pipelines.ts';
@@ -12,7 +22,7 @@ import { simulateDriver } from './run.ts';
 import { stallRuns } from './stalled-disks.ts';
 
 test('the writes, reads and messages of callers that share a connection keep their order under all faults', async () => {
-  await hold(pipelineRuns, events(...pipelineEvents, ...publisherEvents), 5);
+  await hold(pipelineRuns, frequentEvents(1, ...pipelineEvents, ...publisherEvents), 5);
 });
 
 test('planned changes of the leader lose no message and disconnect no subscriber', async () => {
@@ -32,7 +42,7 @@ test('a node that is stuck on a full disk does not delay the messages that follo
 });
 
 test('while disks hang for longer than each timeout, no command runs twice, and each ends in time', async () => {
-  await hold(stallRuns, { 'four checked stalls': (summary) => counted([summary], 'stall checked') > 3 });
+  await hold(stallRuns, frequentEvents(3, 'stall checked'));
 });
 
 test('nodes that crash or lose power while their state is ahead of their disk lose no acknowledged data', async () => {
@@ -45,16 +55,19 @@ test('while all clocks are right, no TTL ends early after pauses, suspensions an
 });
 
 test('twenty-five nodes in three zones keep all guarantees while half of them are replaced at once', async () => {
-  await hold({ size: 25 }, { 'three departures': (summary) => counted([summary], 'departure') > 2 }, 5);
+  await hold({ size: 25 }, frequentEvents(2, 'departure'), 5);
 });
 
 test('a cluster in memory continues after a majority has restarted, but not after partitions or pauses', async () => {
-  const summaries = await hold({ isDurable: false, faults: lossFaults }, events('renewal', 'paused majority', 'split'));
+  const summaries = await hold(
+    { isDurable: false, faults: lossFaults },
+    frequentEvents(0.2, 'renewal', 'paused majority', 'split'),
+  );
   assert.equal(counted(summaries, 'renewal with keys'), 0);
   // Few of those runs have an even number of voters, of which exactly half can be lost.
   await hold(
     { size: 4, isDurable: false, isRestless: false, faults: ['lost majority', 'heal'] },
-    { 'half of the voters keep the data': (summary) => counted([summary], 'recovery') > counted([summary], 'renewal') },
+    { 'half of the voters keep the data': (runs) => counted(runs, 'recovery') > counted(runs, 'renewal') },
   );
 });
 
@@ -83,7 +96,7 @@ test('a run takes at least a minute, with 500 operations and 10 faults', async (
       assert.ok(summary.size >= 3 && summary.size <= 7 && summary.simulatedSeconds >= 60, JSON.stringify(summary));
       return summary;
     },
-    { '500 operations and 10 faults': ({ operations, faults }) => operations >= 500 && faults >= 10 },
+    { '500 operations and 10 faults': everyRun(({ operations, faults }) => operations >= 500 && faults >= 10) },
     3,
   );
 });
@@ -93,7 +106,7 @@ test('a run with many unknown outcomes can be checked', { skip: onlyInFullRun },
   await hold({ ...blackouts, durationMs: 400_000, faultEveryMs: 500 }, events('new accounts'));
 });
 
-const manyCrashes = { 'four crashes': ({ crashes }: { readonly crashes: number }) => crashes > 3 };
+const manyCrashes = { crashes: onAverage('crashes', 3) };
 
 test('a log on disk survives several power failures in a row, with torn sectors', async () => {
   await hold({ size: 3, isDurable: true, faults: ['crash', 'crash', 'disk', 'heal', 'pause'] }, manyCrashes);
@@ -109,7 +122,7 @@ test('while a majority has free disk space, no write is refused because of a ful
   const still = { size: 3, isDurable: true, isRestless: false, durationMs: 40_000 };
   const summaries = await hold(
     { ...still, faults: ['full-one', 'full-one', 'transfer'] },
-    { 'a full leader': ({ told }) => (told['handing-over'] ?? 0) > 0 },
+    { 'a full leader': someRun(({ told }) => (told['handing-over'] ?? 0) > 0) },
   );
   for (const { told } of summaries) assert.equal(told['disk-full'] ?? 0, 0);
 });
@@ -118,7 +131,7 @@ test('full disks end no node and lose no acknowledged data, also with partitions
   const faults = ['full', 'full', 'full-one', 'crash', 'split', 'isolate', 'heal', 'pause', 'transfer'] as const;
   await hold(
     { size: 3, isDurable: true, faults, durationMs: 60_000 },
-    { 'a write that meets a full disk': ({ told }) => (told['disk-full'] ?? 0) > 0 },
+    { 'a write that meets a full disk': someRun(({ told }) => (told['disk-full'] ?? 0) > 0) },
     4,
   );
 });

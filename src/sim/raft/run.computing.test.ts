@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { temporaryDirectory } from '#testing';
-import { explore, type Goals } from '../test/runs.ts';
+import { explore, type Goals, onAverage, someRun } from '../test/runs.ts';
 import { type RunOptions, type RunSummary, simulate } from './run.ts';
 
 /** Explores runs that must have no violation. An error contains the command that repeats the run. */
@@ -45,14 +45,19 @@ const faultKinds = [
 ];
 
 test('clusters keep all guarantees with partitions, crashes, pauses and membership changes, and recover', async () => {
-  const goals: Record<string, (summary: RunSummary) => boolean> = {
-    'a busy run': ({ elections, committed, operations, changes, crashes }) =>
-      elections > 3 && committed > 50 && operations > 100 && changes > 1 && crashes > 1,
+  const goals: Record<string, (summaries: readonly RunSummary[]) => boolean> = {
+    elections: onAverage('elections', 3),
+    committed: onAverage('committed', 50),
+    operations: onAverage('operations', 100),
+    changes: onAverage('changes', 1),
+    crashes: onAverage('crashes', 1),
   };
-  for (const kind of faultKinds) goals[kind] = ({ faults }) => faults.has(kind);
+  for (const kind of faultKinds) goals[kind] = someRun(({ faults }) => faults.has(kind));
   for (const isAsync of [true, false])
     for (const isDurable of [true, false])
-      goals[JSON.stringify({ isAsync, isDurable })] = (run) => run.isAsync === isAsync && run.isDurable === isDurable;
+      goals[JSON.stringify({ isAsync, isDurable })] = someRun(
+        (run) => run.isAsync === isAsync && run.isDurable === isDurable,
+      );
   await hold({}, goals, 10);
 });
 
@@ -68,14 +73,14 @@ test('three durable nodes with synchronous or asynchronous storage survive sever
 test('a single voter loses nothing in a crash, and serves no stale read afterwards (pitfall 9)', async () => {
   await hold(
     { size: 1, settings: { isDurable: true }, faults: { crashes: true, badDisk: true, intervalMs: 50 } },
-    { 'five crashes': ({ crashes }) => crashes > 4 },
+    { crashes: onAverage('crashes', 4) },
   );
 });
 
 test('nodes without a disk are replaced by nodes with new ids, and the cluster keeps all acknowledged data (pitfall 24)', async () => {
   await hold(
     { size: 3, settings: { isDurable: false }, faults: { crashes: true, membership: false, intervalMs: 50 } },
-    { 'two replacements': ({ crashes, changes }) => crashes > 1 && changes > 2 },
+    { crashes: onAverage('crashes', 1), changes: onAverage('changes', 2) },
   );
 });
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { isMainThread, parentPort, Worker } from 'node:worker_threads';
 import { seeds } from '#testing';
-import type { Case } from '../failover/choices.ts';
+import { type Case, enumerate } from '../failover/choices.ts';
 import type * as sim from '../index.ts';
 import type { DriverRunOptions, DriverRunResult } from '../nodes/options.ts';
 
@@ -48,13 +48,36 @@ export async function* runsApart(runs: Runs): AsyncGenerator<DriverRunResult, vo
 /** These runs are shorter than the default and have more faults, because there are many of them. */
 const short = { durationMs: 15_000, faultEveryMs: 1_000 };
 
-/** Situations that a test is meant to cover, by name. At least one run must reach each of them. */
-export type Goals<Summary> = Readonly<Record<string, (summary: Summary) => boolean>>;
+/** Whether the runs so far have covered a situation that their test is meant to cover. */
+type Goal<Summary> = (summaries: readonly Summary[]) => boolean;
+export type Goals<Summary> = Readonly<Record<string, Goal<Summary>>>;
+
+interface Counts {
+  readonly counts: ReadonlyMap<string, number>;
+}
+
+/** Returns the goal that at least one run meets a condition. */
+export function someRun<Summary>(condition: (summary: Summary) => boolean): Goal<Summary> {
+  return (summaries) => summaries.some(condition);
+}
+
+/** Returns the goal that each of the first runs meets a condition. */
+export function everyRun<Summary>(condition: (summary: Summary) => boolean): Goal<Summary> {
+  return (summaries) => summaries.every(condition);
+}
+
+/** Returns the goal that a figure exceeds `minimum` on average. A simulation that injects its faults rarely misses it. */
+export function onAverage<Name extends string>(name: Name, minimum: number): Goal<Readonly<Record<Name, number>>> {
+  return (summaries) => summaries.reduce((total, summary) => total + summary[name], 0) > minimum * summaries.length;
+}
+
+/** Returns the goals that each of these events happens more than `minimum` times in an average run. */
+export function frequentEvents(minimum: number, ...names: readonly string[]): Goals<Counts> {
+  return Object.fromEntries(names.map((name) => [name, (runs) => counted(runs, name) > minimum * runs.length]));
+}
 
 /** Returns the goals that each of these events happens. */
-export function events(...names: readonly string[]): Goals<{ readonly counts: ReadonlyMap<string, number> }> {
-  return Object.fromEntries(names.map((name) => [name, ({ counts }) => (counts.get(name) ?? 0) > 0]));
-}
+export const events = (...names: readonly string[]): Goals<Counts> => frequentEvents(0, ...names);
 
 /** Calls `run` with seeds until the goals are reached and the time of `shares` is used. Returns all summaries. */
 export async function explore<Summary>(
@@ -63,7 +86,7 @@ export async function explore<Summary>(
   shares = 1,
 ): Promise<Summary[]> {
   const summaries: Summary[] = [];
-  const missing = (): string[] => Object.keys(goals).filter((name) => !summaries.some(goals[name]!));
+  const missing = (): string[] => Object.keys(goals).filter((name) => !goals[name]!(summaries));
   for (const seed of seeds({ shares, missing })) summaries.push(await run(seed));
   return summaries;
 }
@@ -111,7 +134,16 @@ export async function holdEpisode(
   await explore(async (seed: number) => (await holdFailover(seed, episode, given)).summary, goals, shares);
 }
 
-export const counted = (summaries: readonly DriverSummary[], event: string): number =>
+/** Runs an episode once for each combination of the `varied` choices. */
+export async function holdEachCase(episode: string, given: Case, varied: readonly string[]): Promise<void> {
+  let seed = 0;
+  await enumerate(async (each) => {
+    const { choices } = await holdFailover(++seed, episode, each);
+    return choices.filter(({ name }) => varied.includes(name));
+  }, given);
+}
+
+export const counted = (summaries: readonly Counts[], event: string): number =>
   summaries.reduce((total, { counts }) => total + (counts.get(event) ?? 0), 0);
 
 if (!isMainThread) {
