@@ -20,6 +20,7 @@ const keysPerPage = 100;
  * read that option, and `iterator` must return each key as it arrived. JSON parsers ignore this white space.
  */
 const addedNamespaceMark = '\t\r\t';
+const markableValue = /^\{".*\}$/s;
 
 /**
  * Lets you use a dcache cluster as the `store` for bcache or Keyv 5 and 6, and therefore for cache-manager and NestJS.
@@ -179,11 +180,12 @@ export class ClientStore {
 
   /** Marks only JSON objects, because other readers would treat the mark as part of any other value. */
   #withMark(key: string, value: string): string {
-    return this.#lacksNamespace(key) && String(value).endsWith('}') ? value + addedNamespaceMark : value;
+    return this.#lacksNamespace(key) && markableValue.test(value) ? value + addedNamespaceMark : value;
   }
 
   #withoutMark(value: string | undefined): string | undefined {
-    return this.#namespace && value?.endsWith(addedNamespaceMark) ? value.slice(0, -addedNamespaceMark.length) : value;
+    const isMarked = this.#namespace && value?.startsWith('{"') && value.endsWith(addedNamespaceMark);
+    return isMarked ? value!.slice(0, -addedNamespaceMark.length) : value;
   }
 
   /** Yields the stored keys in pages. Skips keys that are not UTF-8, which this store cannot have written. */

@@ -243,8 +243,11 @@ test('without useKeyPrefix, Keyv 5 shares its entries with earlier versions', as
   await client.set('earlier:a', '{"value":1}');
   assert.equal(await keyv.get('a'), 1);
   assert.deepEqual(await Array.fromAsync(keyv.iterator!(undefined)), [['a', 1]]);
-  await store.set('a', 'not JSON');
-  assert.equal(Buffer.from((await client.get('earlier:a'))!).toString(), 'not JSON');
+  for (const text of ['not JSON', 'signature:{"value":1}', '{name}', 'text\t\r\t']) {
+    await store.set('a', text);
+    assert.equal(Buffer.from((await client.get('earlier:a'))!).toString(), text);
+    assert.equal(await store.get('a'), text);
+  }
   await keyv.set('a', 2);
   assert.deepEqual(await store.getMany(['a']), ['{"value":2}']);
   assert.equal(await store.swap('a', await store.get('a'), '{"value":3}'), true);
