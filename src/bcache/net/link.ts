@@ -53,10 +53,6 @@ export class Link {
     this.#dial();
   }
 
-  get isOpen(): boolean {
-    return this.#isOpen;
-  }
-
   /** The bytes that the socket has not yet passed to the operating system. */
   get queuedBytes(): number {
     return this.#socket?.writableLength ?? 0;

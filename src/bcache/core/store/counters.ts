@@ -57,8 +57,6 @@ const noOwnPart = 0;
 
 interface CounterState {
   readonly counter: Counter;
-  /** Stamp of the last change; 0 if there is none. */
-  readonly stamp: number;
   /** The tags set by the application. */
   readonly tags: readonly string[];
   /** The stamp at which this process started its part, or 0 if it has none or has since lost the entry. */
@@ -155,7 +153,7 @@ export class Counters {
     // An expired entry that is still stored records the last deletion.
     if (expiredSlot >= 0) floor = higherFloor(floor, this.floorAt(expiredSlot));
     const counter = withoutExpiredParts(applyFloor(storedCounter, floor), this.#nowMs());
-    return { counter, stamp: current?.stamp ?? 0, tags, begun: entries.begunAt(slot) };
+    return { counter, tags, begun: entries.begunAt(slot) };
   }
 
   /** Stores a counter that this process has changed. `partStartStamp` is the stamp at which it started its part. */
