@@ -1,4 +1,4 @@
-// One caller that sends a command and waits, beside redis-server. Prints the tables of docs/development/benchmarks.md: the median
+// One caller that sends a command and waits, compared with redis-server. Prints the tables of docs/development/benchmarks.md: the median
 // latency and the CPU time of all servers in microseconds, each with its ratio to Redis in the same round. Needs Linux. Uses the
 // bundle in lib/.
 //
@@ -90,7 +90,7 @@ async function compare(count) {
     request === get || count === 1
       ? drive(redis, request, ms)
       : drive(redis, request + encoded(['WAIT', '1', '0']), ms, (data) => data.includes(':'));
-  /** A voter holds a lease only while it serves reads, so a write at that level runs beside a read every 20 ms. */
+  /** A voter holds a lease only while it serves reads, so a write at that level runs alongside a read every 20 ms. */
   const onNode = (level, request, at) => async (ms) => {
     const nodes = await byRole(clusters[level]);
     const readers =
