@@ -34,8 +34,8 @@ const dcacheLine = /^[^\w#]*(?:export\s+)?DCACHE_/i;
 /** Matches an unquoted value with a `#` that follows no space. Docker Compose keeps the rest, but the library drops it. */
 const cutValue = /^[^=:]*[=:][^\S\n]*(?=[^\s"'`])[^#\n]*(?<!\s)#/;
 
-/** Matches an assignment that was appended to a file without a final line break. */
-const joinedAssignment = /(?<=[a-z\d])DCACHE_\w+(?==)/;
+/** Matches an assignment that may have been appended to a file without a final line break, and the character before it. */
+const joinedAssignment = /([^\s#_"'`({])(?<!\\n)(DCACHE_\w+)=/;
 
 /**
  * Parses a dotenv file. The library skips invalid lines and reports no positions, so it gets one statement at a time.
@@ -72,10 +72,12 @@ export function checkDotenv(
   const names = new Set<string>();
   const invalid = (problem: string): TypeError => new TypeError(`${file} is invalid: ${problem}`);
   return statements.flatMap(({ text, line, name, value }) => {
-    const joined = joinedAssignment.exec(text)?.[0];
-    if (joined && settingOf(joined))
-      throw invalid(`line ${line}: ${joined} is joined to the text before it; put it on its own line`);
-    if (/^\s*(#|$)/.test(text)) return [];
+    const [, before = '', joined] = joinedAssignment.exec(text.replace(name ?? '', '')) ?? [];
+    const joinProblem = `line ${line}: ${joined} is joined to the text before it; put it on its own line`;
+    const joinWarnings = joined && settingOf(joined) ? [`${file} ${joinProblem}`] : [];
+    // After other characters, the text can be correct, as in `# CLOUDCACHE_PORT=1`.
+    if (joinWarnings.length > 0 && /[a-z\d.]/.test(before)) throw invalid(joinProblem);
+    if (/^\s*(#|$)/.test(text)) return joinWarnings;
     const isHeading = /^\s*[\w.-]+:\s*$/.test(text);
     if (name === undefined && (dcacheLine.test(text) || !(isShared || isHeading)))
       throw invalid(
@@ -92,7 +94,7 @@ export function checkDotenv(
     }
     // In a value, a bare name may be ordinary text.
     const mention = (name ? /(?<![_${])DCACHE_\w+(?=\s*[=:])/ : /(?<![\w${])DCACHE_\w+/).exec(name ? value : text);
-    if (!mention) return [];
+    if (!mention) return joinWarnings;
     const reason = name ? 'is part of a value; check the quotes, and put it on its own line' : 'is not assigned';
     return `${file} line ${line}: ${mention[0]} has no effect, because it ${reason}`;
   });
