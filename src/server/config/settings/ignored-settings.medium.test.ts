@@ -70,8 +70,16 @@ test("the image's volume and --fsync do not turn on the disk, and a warning says
   assert.equal((await load(['--fsync', 'always', '--data-dir', '/d'])).warnings, '');
 });
 
+test('a variable that empties the data directory causes a warning, unless in-memory is set', async () => {
+  const [file, variables] = [conf('disk.toml', 'data-dir = "/d"'), { DCACHE_DATA_DIR: '' }];
+  assert.match((await load(file, variables)).warnings, /^--data-dir \(DCACHE_DATA_DIR\) is empty: .* all data is lost/);
+  assert.equal((await load([...file, '--in-memory'], variables)).warnings, '');
+});
+
 test('an empty flag for a directory or backup is an error, and so is DCACHE_BACKUP_URL without a backup', async () => {
   for (const flag of ['--data-dir', '--backup']) await assert.rejects(load([flag, '']), new RegExp(`${flag} is empty`));
+  // Without the flag, the node would take over the backup that the flag was meant to turn off.
+  await assert.rejects(load(['--backup', ''], { DCACHE_BACKUP: 'file:///production' }), /and unset DCACHE_BACKUP$/);
   assert.equal((await load(['--data-dir', '', '--in-memory'])).inMemory, true);
   const variables = { DCACHE_BACKUP_URL: 'file:///backup' };
   await assert.rejects(load([], variables), /rename it to DCACHE_BACKUP$/);

@@ -1,6 +1,7 @@
 /** Finds settings that were meant to keep or protect data, but have no effect. */
 import { isLoopback, parseAddress } from '#base';
 import { type EffectiveSetting, effectiveNamed, textOf } from './effective.ts';
+import { variableName } from './environment.ts';
 import { booleanOf } from './values.ts';
 
 /** Variables that hold a password for `dcache-client`, `dcache run` or other servers, but not for this one. */
@@ -19,7 +20,7 @@ export function checkPlaces(given: readonly EffectiveSetting[], variables: NodeJ
   for (const name of needsNoDirectory ? ['backup'] : ['data-dir', 'backup'])
     if (given.some((one) => one.setting.name === name && one.source === 'flag' && textOf(one) === ''))
       throw new TypeError(
-        `--${name} is empty, perhaps because a variable is not set; give it a value, or omit the flag`,
+        `--${name} is empty, perhaps because a variable is not set; give it a value, or omit the flag and unset ${variableName(name)}`,
       );
   if (variables['DCACHE_BACKUP_URL'] && !isSet('backup') && !isSet('engine'))
     throw new TypeError(
