@@ -11,31 +11,28 @@ const repliesUntilReset = 3;
  */
 export class ClientPatience {
   readonly #caller: Pick<ConnectionCaller, 'sentAtMs'>;
-  /** How often input has arrived on the idle connection. */
-  #waitCount = 0;
+  /** How often all running commands have finished. Overlapping batches can share one write to the socket. */
+  #roundCount = 0;
   #repliesSinceLongWait = Number.POSITIVE_INFINITY;
 
   constructor(caller: Pick<ConnectionCaller, 'sentAtMs'>) {
     this.#caller = caller;
   }
 
-  /** Call when input arrives on the idle connection. */
-  noteWait(): void {
-    this.#waitCount++;
-  }
-
   /** Call when a group of commands has finished, before the caller's next wait begins. */
-  noteReply(nowMs: number): void {
+  noteReply(nowMs: number, isIdle: boolean): void {
+    if (isIdle) this.#roundCount++;
     this.#repliesSinceLongWait = this.#hasWaitedLong(nowMs) ? 1 : this.#repliesSinceLongWait + 1;
   }
 
   /**
    * Whether a client whose input ends now has timed out. If the connection `isReset`, the client may have left earlier,
-   * behind input that the node has not read. That counts only for a client that has waited for a reply before.
+   * behind input that the node has not read. That counts only if it has outlasted more replies than a closed one can.
    */
   hasTimedOut(nowMs: number, isReset: boolean): boolean {
     if (!isReset) return this.#hasWaitedLong(nowMs);
-    return this.#waitCount > 1 && (this.#hasWaitedLong(nowMs) || this.#repliesSinceLongWait <= repliesUntilReset);
+    if (this.#roundCount <= repliesUntilReset) return false;
+    return this.#hasWaitedLong(nowMs) || this.#repliesSinceLongWait <= repliesUntilReset;
   }
 
   #hasWaitedLong(nowMs: number): boolean {

@@ -63,15 +63,9 @@ export class ConnectionInput {
     return this.receivedBytes - this.reader.heldBytes;
   }
 
-  /** Call when input arrives on the idle connection. */
-  beginWait(): void {
-    this.patience.noteWait();
-    this.caller.beginWait();
-  }
-
-  /** Call when a group of commands has finished. */
-  onGroupEnd(): void {
-    this.patience.noteReply(this.#client.server.clock.monotonicMs());
+  /** Call when a group of commands has finished. The connection `isIdle` if no other group is running. */
+  onGroupEnd(isIdle: boolean): void {
+    this.patience.noteReply(this.#client.server.clock.monotonicMs(), isIdle);
     this.caller.continueWait();
     this.#readsBacklog = false;
   }

@@ -175,18 +175,22 @@ test('the limit grows while a backlog runs, and ends with the last backlog', asy
   assert.deepEqual([lowered, grown, limit.depth], [128, 130, 256]);
 });
 
-test('a reset after a late reply counts as a timeout, unless the client has never waited for a reply', async () => {
-  const resetAfter = (handshake: boolean, waitMs: number) =>
+test('a reset after a late reply counts as a timeout, unless the client may have left before its first reply', async () => {
+  const resetAfter = (earlierReplies: number, waitMs: number) =>
     depthAfter(async ({ send, socket }, node) => {
-      if (handshake) await send('PING');
+      await send('PING');
+      for (let count = 0; count < earlierReplies; count++) {
+        await send('INCR a');
+        await node.commit();
+      }
       await send(...increments(320));
       node.clock.pass(waitMs);
       await node.commit();
       socket.destroy();
     });
   assert.deepEqual(
-    [await resetAfter(true, 1_000), await resetAfter(true, 999), await resetAfter(false, 1_000)],
-    [128, 256, 256],
+    [await resetAfter(3, 1_000), await resetAfter(3, 999), await resetAfter(2, 1_000), await resetAfter(0, 1_000)],
+    [128, 256, 256, 256],
   );
 });
 
