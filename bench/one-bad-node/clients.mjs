@@ -1,6 +1,6 @@
 // The kinds of clients. Each is a function that sends one read or write, and rejects if that fails.
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { Agent, request } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -106,17 +106,22 @@ async function openWatchers(Client, writer, addresses) {
 }
 
 async function startProxy(bench, addresses) {
-  const section = (name, port, checks, more = 'on-marked-down shutdown-sessions') => [
-    ...[`listen ${name}`, `bind 127.0.0.1:${proxyPorts[name]}`, 'balance roundrobin', ...checks],
-    ...addresses.map((host, at) => `server node${at} ${host}:${port} check inter 1s fall 2 rise 2 ${more}`),
+  // The last line is that of the first server. It is repeated for each node.
+  const section = (name, ...lines) => [
+    ...[`listen ${name}`, `bind 127.0.0.1:${proxyPorts[name]}`, 'balance roundrobin', ...lines.slice(0, -1)],
+    ...addresses.map((host, at) => lines.at(-1).replace('node1 node1', `node${at} ${host}`)),
   ];
+  const page = readFileSync(new URL('../../docs/redis.md', import.meta.url), 'utf8');
+  const manualLines = [.../^\| HAProxy \|.*/m.exec(page)[0].matchAll(/`(.+?)`/g)].map(([, line]) => line);
+  const readiness = 'option httpchk GET /-/ready';
+  const server = (port) => `server node1 node1:${port} check port 9200 inter 1s fall 2`;
   const lines = [
     ...['global', 'maxconn 2000', 'defaults', 'option redispatch'],
     ...['timeout connect 1s', 'timeout client 1m', 'timeout server 1m'],
-    ...section('balanced', 6379, ['option redis-check']),
-    ...section('service', 6379, ['option redis-check'], ''),
-    ...section('grpc', 9200, ['option httpchk GET /-/ready'], ''),
-    ...section('http', 9200, ['mode http', 'option httpchk GET /-/ready']),
+    ...section('balanced', ...manualLines),
+    ...section('service', readiness, server(6379)),
+    ...section('grpc', readiness, server(9200)),
+    ...section('http', 'mode http', readiness, `${server(9200)} on-marked-down shutdown-sessions`),
   ];
   const file = join(bench.folder, 'haproxy.cfg');
   writeFileSync(file, `${lines.join('\n')}\n`);
