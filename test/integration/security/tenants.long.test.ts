@@ -6,6 +6,7 @@ import { Redis } from 'ioredis';
 import { Client } from '#client';
 import { eventually, noThreads } from '#testing';
 import { clientBin, http, type Node, run } from '../support/harness.ts';
+import { rawPrefix } from '../support/tenant-calls.ts';
 import { sendAll, startTenants, tokenOf } from '../support/tenants.ts';
 
 const as = (name: string) => ({ headers: { authorization: `Bearer ${tokenOf(name)}` } });
@@ -59,6 +60,22 @@ test('tenants share a cluster, through a follower with I/O threads', async (t) =
       ['from a', 'from b'].map((text) => `*3\r\n${bulk('message')}${bulk('news')}${bulk(text)}`),
     );
     assert.deepEqual((await a.send('CLIENT', 'LIST')).match(/name=of-\w|db=[1-9]/g), ['name=of-a']);
+  });
+
+  await t.test("a token without db= does not list tenants' channels, and gets its names back unchanged", async () => {
+    await login(leader, 'a', ['SUBSCRIBE', 'jobs'], ['PSUBSCRIBE', 'jobs.*']);
+    assert.equal(await admin.send('PUBSUB', 'CHANNELS'), '*0\r\n');
+    assert.equal(await admin.send('PUBSUB', 'NUMPAT'), ':0\r\n');
+    const stored = `${rawPrefix(3)}jobs`;
+    const logger = await login(leader, 'unconfined');
+    const replies = await sendAll(logger, [
+      ['PUBSUB', 'NUMSUB', stored],
+      ['PUBSUB', 'CHANNELS', `${stored}*`],
+      ['SUBSCRIBE', stored],
+    ]);
+    await a.send('PUBLISH', 'jobs', 'done');
+    replies.push(await logger.next(), await logger.send('UNSUBSCRIBE'));
+    for (const reply of replies) assert.ok(reply.includes(`$${stored.length}\r\n`), reply);
   });
 
   await t.test("a tracked key is invalidated through REDIRECT, also after a neighbor's FLUSHDB", async () => {
