@@ -51,3 +51,15 @@ test('a small or brief difference causes no warning', () => {
   pass(60_000);
   assert.deepEqual(warnings, []);
 });
+
+test('a pause does not count toward the duration of a difference', () => {
+  let elapsedMs = 0;
+  const clock = { monotonicMs: () => elapsedMs, wallMs: () => 1e12 + elapsedMs };
+  const time = new LogTime(clock);
+  const check = createClockWatch(time, clock, { warn: (_, message) => assert.fail(message) });
+  check();
+  elapsedMs += 2 * minDurationMs;
+  // A peer sent this during the pause.
+  time.observePeer(clock.wallMs() - 7_000);
+  for (; elapsedMs < 60_000; elapsedMs += 1_000) check();
+});

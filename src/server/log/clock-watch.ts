@@ -14,14 +14,14 @@ export function createClockWatch(
   clock: TimeSource,
   logger: Pick<Logger, 'warn'>,
 ): () => void {
-  let agreedAtMs = clock.monotonicMs();
+  let differsSinceMs: number | undefined;
   let warnedAtMs = Number.NEGATIVE_INFINITY;
   return () => {
     const nowMs = clock.monotonicMs();
     const logMs = time.knownMs();
     const aheadMs = Math.round(clock.wallMs() - logMs);
-    if (logMs === 0 || Math.abs(aheadMs) <= maxDifferenceMs) agreedAtMs = nowMs;
-    if (nowMs - agreedAtMs < minDurationMs || nowMs - warnedAtMs < warningIntervalMs) return;
+    differsSinceMs = logMs === 0 || Math.abs(aheadMs) <= maxDifferenceMs ? undefined : (differsSinceMs ?? nowMs);
+    if (nowMs - (differsSinceMs ?? nowMs) < minDurationMs || nowMs - warnedAtMs < warningIntervalMs) return;
     warnedAtMs = nowMs;
     logger.warn(
       { aheadMs },
