@@ -40,7 +40,7 @@ function runSentinel(
   caller: Caller & Partial<Pick<RespClient, 'end'>>,
   isUnconfirmed = false,
 ): RespReply {
-  const { server } = caller;
+  const { server, databases } = caller;
   const isMasterDown = isUnconfirmed || isDown(server);
   const role = roleOf(caller);
   const sentinels = endpointsOf(server, role);
@@ -48,7 +48,7 @@ function runSentinel(
   const [, subcommand, nameArgument] = args;
   const name = nameArgument ? textOf(nameArgument) : defaultMasterName;
   // Any master name is accepted, and is remembered for MASTERS. RESET takes a pattern instead of a name.
-  if (nameArgument && keywordOf(subcommand) !== 'RESET') server.masters.addAndShareName(name);
+  if (nameArgument && keywordOf(subcommand) !== 'RESET') server.masters.addAndShareName(name, databases?.[0]);
   const masterState = (masterName: string): RespMap =>
     stateOf({ ...master, name: masterName }, isMasterDown ? 's_down,o_down,master,disconnected' : 'master', {
       'config-epoch': 0,
@@ -70,7 +70,7 @@ function runSentinel(
     case 'MASTER':
       return masterState(name);
     case 'MASTERS':
-      return server.masters.names.map(masterState);
+      return server.masters.namesOf(databases?.[0]).map(masterState);
     case 'REPLICAS':
     case 'SLAVES':
       return replicas.map((endpoint) =>
@@ -101,8 +101,8 @@ function runSentinel(
 }
 
 /** Returns the fields of INFO's Sentinel section. */
-export function sentinelFields(server: RespServer): Readonly<Record<string, string | number>> {
-  const { names } = server.masters;
+export function sentinelFields({ server, databases }: Caller): Readonly<Record<string, string | number>> {
+  const names = server.masters.namesOf(databases?.[0]);
   const [{ host, port }] = sentinelEndpoints(server, 'sentinel');
   const sentinelCount = endpointsOf(server, 'sentinel').length;
   const state = `status=${isDown(server) ? 'odown' : 'ok'},address=${host}:${port},slaves=0,sentinels=${sentinelCount}`;
@@ -165,9 +165,9 @@ export const sentinelCommands: readonly RespCommand[] = define('sentinel', [
     summary: 'Returns the nodes, as Redis Sentinel does, for any master name.',
     permission: 'read',
     session: runSentinelSession,
-    runInScript: (args, entries) => {
-      if (entries.server.role !== 'mixed') throw new RefusedCallError('ERR Unknown Redis command called from script');
-      return runSentinel(args, entries);
+    runInScript: (args, { server }, databases) => {
+      if (server.role !== 'mixed') throw new RefusedCallError('ERR Unknown Redis command called from script');
+      return runSentinel(args, { server, databases });
     },
   },
   {

@@ -194,8 +194,8 @@ function onRelayedMessage(
       break;
     }
     case RelayTopic.masterName: {
-      const [role, name] = copies;
-      if (role && name && textOf(role) === masters.role) masters.addName(textOf(name));
+      const [role, name, tenant] = copies;
+      if (role && name && textOf(role) === masters.role) masters.addName(textOf(name), tenant?.[0]);
       break;
     }
   }

@@ -78,6 +78,20 @@ test('tenants share a cluster, through a follower with I/O threads', async (t) =
     for (const reply of replies) assert.ok(reply.includes(`$${stored.length}\r\n`), reply);
   });
 
+  await t.test('Sentinel master names are private across nodes', async () => {
+    await a.send('SENTINEL', 'MASTER', 'shop');
+    const [own, neighbor] = await Promise.all([login(leader, 'a'), login(leader, 'b')]);
+    await eventually('the name arrives', async () => (await own.send('SENTINEL', 'MASTERS')).includes('shop'));
+    await admin.send('SENTINEL', 'MASTER', 'shop');
+    const replies = await sendAll(neighbor, [
+      ['SENTINEL', 'MASTERS'],
+      ['INFO', 'sentinel'],
+      ['EVAL', "return redis.pcall('sentinel', 'masters')", 0],
+    ]);
+    assert.match(replies[0]!, /mymaster/);
+    assert.doesNotMatch(replies.join(''), /shop/);
+  });
+
   await t.test("a tracked key is invalidated through REDIRECT, also after a neighbor's FLUSHDB", async () => {
     const target = await login(follower, 'a');
     const id = (await target.send('CLIENT', 'ID')).slice(1, -2);
