@@ -23,10 +23,11 @@ export interface Dotenv {
 }
 
 const assignment = String.raw`[^\S\n]*(?:export[^\S\n]+)?[\w.-]+(?:[^\S\n]*=|:[^\S\n])`;
-const quotedValue = String.raw`\s*(["'\`])(?:\\\1|(?!\1)[^])*\1[^\S\n]*(?:#.*)?$`;
+const quotedValue = String.raw`\s*(["'\`])(?:\\\1|(?!\1)[^])*\1`;
 /** Another program's `NAME:`, with its value on the next line. */
 const valueOnNextLine = String.raw`(?!DCACHE_)[\w.-]+:\n(?!${assignment}|.*DCACHE_).*`;
-const statement = new RegExp(`^(?:${assignment}${quotedValue}|${valueOnNextLine}|.*)\\n?`, 'gmi');
+const statement = new RegExp(`^(?:${assignment}${quotedValue}[^\\S\\n]*(?:#.*)?$|${valueOnNextLine}|.*)\\n?`, 'gmi');
+const nameAndQuotedValue = new RegExp(`^${assignment}(?:${quotedValue})?`, 'i');
 
 /** Matches a line that begins with `DCACHE_`, ignoring `export` and stray punctuation. */
 const dcacheLine = /^[^\w#]*(?:export\s+)?DCACHE_/i;
@@ -72,11 +73,11 @@ export function checkDotenv(
   const names = new Set<string>();
   const invalid = (problem: string): TypeError => new TypeError(`${file} is invalid: ${problem}`);
   return statements.flatMap(({ text, line, name, value }) => {
-    const [, before = '', joined] = joinedAssignment.exec(text.replace(name ?? '', '')) ?? [];
+    const [, before = '', joined] = joinedAssignment.exec(text.replace(nameAndQuotedValue, '')) ?? [];
     const joinProblem = `line ${line}: ${joined} is joined to the text before it; put it on its own line`;
     const joinWarnings = joined && settingOf(joined) ? [`${file} ${joinProblem}`] : [];
-    // After other characters, the text can be correct, as in `# CLOUDCACHE_PORT=1`.
-    if (joinWarnings.length > 0 && /[a-z\d.]/.test(before)) throw invalid(joinProblem);
+    // After other characters, the text can be correct, as in `# CLOUDCACHE_PORT=1` or `# --set env.DCACHE_ZONE=a`.
+    if (joinWarnings.length > 0 && /[a-z\d]/.test(before)) throw invalid(joinProblem);
     if (/^\s*(#|$)/.test(text)) return joinWarnings;
     const isHeading = /^\s*[\w.-]+:\s*$/.test(text);
     if (name === undefined && (dcacheLine.test(text) || !(isShared || isHeading)))

@@ -147,13 +147,22 @@ test('a comment or quotes never become part of a location or cut a secret short'
 
 test('an assignment that was appended to a comment is never lost silently', async () => {
   const appendedTo = (text: string): string[] => conf('a.env', `PORT=1\n${text}DCACHE_AUTH_TOKEN_FILE=/tokens\n`);
-  for (const text of ['# The end.', 'A=1 # The end.'])
+  for (const text of ['# The end', 'A="1" # The end'])
     await assert.rejects(load(appendedTo(text)), /line 2: DCACHE_AUTH_TOKEN_FILE is joined/, text);
-  for (const text of ['# AWS', 'A=1 # for the API', '# (optional)', '# -----', '# café'])
+  for (const text of ['# The end.', '# AWS', 'A=1 # for the API', '# (optional)', '# -----', '# café'])
     assert.match((await load(appendedTo(text))).warnings, /line 2: DCACHE_AUTH_TOKEN_FILE is joined/, text);
   for (const text of ['#', '## ', '# export ', '# OLD_', '# set `', 'S3', 'spring.'])
     assert.doesNotMatch((await load(appendedTo(text))).warnings, /is joined/, text);
-  assert.equal((await load(conf('a.env', 'HELP="usage:\\nDCACHE_ZONE=b"\nDCACHE_ZONE=a'))).zone, 'a');
+});
+
+test("other programs' commands and comments may contain an assignment", async () => {
+  for (const text of [
+    'HELP="usage:\\nDCACHE_ZONE=b"',
+    'COMMAND="docker run -eDCACHE_ZONE=b shop"',
+    'HELM_FLAGS=--set=env.DCACHE_ZONE=b',
+    '# helm install --set env.DCACHE_ZONE=b',
+  ])
+    assert.equal((await load(conf('a.env', `${text}\nDCACHE_ZONE=a`))).zone, 'a', text);
 });
 
 test("other programs' lines and comments may be broken or have another encoding, but ours may not", async () => {
