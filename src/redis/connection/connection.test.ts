@@ -194,6 +194,25 @@ test('a reset after a late reply counts as a timeout, unless the client may have
   );
 });
 
+test('the replies of overlapping batches do not show that a client has waited', async () => {
+  const depth = await depthAfter(async ({ send, socket }, node) => {
+    // Batches overlap only after input has arrived on a busy connection.
+    await send('INCR a');
+    await send('INCR a');
+    await node.commit();
+    for (let count = 0; count < 4; count++) {
+      await send('INCR a');
+      assert.equal(node.pending.length, 2);
+      await node.commit();
+    }
+    await send(...increments(320));
+    node.clock.pass(1_000);
+    await node.commit();
+    socket.destroy();
+  });
+  assert.equal(depth, 256);
+});
+
 test('a client that is blocked, has turned replies off, or has half-closed its connection early does not time out', async () => {
   for (const first of ['BLPOP q 0', 'CLIENT REPLY OFF', undefined]) {
     const depth = await depthAfter(async ({ send, socket }, node) => {

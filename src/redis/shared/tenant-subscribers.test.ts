@@ -24,7 +24,7 @@ function subscribeTenant(subscriptions: Subscriptions, kind: SubscriptionKind, n
   return client;
 }
 
-test('a tenant is told of a new master', () => {
+test('a tenant is told of a new master, under the default name and its own names only', () => {
   const subscriptions = new Subscriptions();
   const client = subscribeTenant(subscriptions, 'channel', switchChannel);
   const servers = ['a', 'b'].map((id) => ({ id, rpcAddr: `${id}:9200` }));
@@ -32,10 +32,12 @@ test('a tenant is told of a new master', () => {
   let poll!: () => void;
   const clock = { every: (_: number, task: () => void) => (poll = task) } as unknown as Clock;
   const server = { subscriptions, status: () => status, isAlive: () => true };
-  new MasterWatch(() => server as never, 'mixed', clock).start();
+  const masters = new MasterWatch(() => server as never, 'mixed', clock);
+  masters.addName('own', 3);
+  for (const tenant of [0, 5]) for (const name of ['shop', 'blog']) masters.addName(name, tenant);
   status.leader = 'b';
   poll();
-  assert.equal(client.messageCount, 1);
+  assert.equal(client.messageCount, 2);
 });
 
 test('a gap disconnects only those subscribers of a tenant that may have missed something', () => {

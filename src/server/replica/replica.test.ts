@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { ByteWriter, type Clock, CollectionType, hostLimits, silentLogger, systemClock, utf8 } from '#base';
 import {
   CommandType,
@@ -16,6 +16,7 @@ import { until } from '#testing';
 import { featureLevel } from '../cluster/peers/handshake.ts';
 import { resolveOptions } from '../config/settings/options.ts';
 import { oldestLevel } from '../log/feature-gate.ts';
+import type { Admission } from '../log/write-batcher.ts';
 import { LeaseView } from './lease/lease-view.ts';
 import { Replica } from './replica.ts';
 import type { Links, PartOptions } from './replica-options.ts';
@@ -65,6 +66,23 @@ function newReplica(
   });
 }
 
+async function startAlone(t: TestContext): Promise<Replica> {
+  const replica = newReplica(systemClock, true);
+  t.after(() => {
+    replica.stopTasks();
+    return replica.stop();
+  });
+  await replica.start(true);
+  return replica;
+}
+
+const listUpdate = (key: string, operation: ItemsOperation, replaces = false): UpdateCommand => ({
+  type: CommandType.update,
+  key: utf8(key),
+  update: { type: UpdateType.items, collection: CollectionType.list, event: 'rpush', operation, replaces },
+});
+const sorting = { order: 'number', isDescending: false, offset: 0, most: -1 } as const;
+
 test('a founder writes its first entries before it adds a node that waits, which may run an earlier version', async () => {
   const replica = newReplica(systemClock, false);
   try {
@@ -82,12 +100,7 @@ test('a founder writes its first entries before it adds a node that waits, which
 });
 
 test('a cluster switches to the current eviction algorithm after its first eviction', async (t) => {
-  const replica = newReplica(systemClock, true);
-  t.after(() => {
-    replica.stopTasks();
-    return replica.stop();
-  });
-  await replica.start(true);
+  const replica = await startAlone(t);
   const { level } = replica.stateMachine;
   const write = (key: string) =>
     replica.router.write({ type: CommandType.set, key: utf8(key), value: new Uint8Array(100_000), ttlMs: 0, flags: 0 });
@@ -113,13 +126,34 @@ test('a write that the owner of the replica rejects does not change the state', 
   assert.equal(replica.stateMachine.read(key), undefined);
 });
 
+test('a write waits until near caches have dropped its key', async (t) => {
+  const replica = await startAlone(t);
+  const cleared = Promise.withResolvers<void>();
+  const admit = t.mock.method(replica.near, 'admit', () => undefined as Admission | undefined);
+  admit.mock.mockImplementationOnce(() => ({ cleared: cleared.promise, end: () => {} }));
+  const write = (key: Uint8Array) =>
+    replica.router.write({ type: CommandType.set, key, value: key, ttlMs: 0, flags: 0 });
+  const held = write(utf8('cached'));
+  await write(utf8('other'));
+  assert.equal(replica.stateMachine.read(utf8('cached')), undefined);
+  cleared.resolve();
+  await held;
+});
+
+test('a long update is prepared before it is applied', async (t) => {
+  const replica = await startAlone(t);
+  const onBegin = t.mock.fn(replica.stateMachine.preparations.onBegin);
+  replica.stateMachine.preparations.onBegin = onBegin;
+  const elements = new Array(2_000).fill(utf8('1'));
+  await replica.router.write(listUpdate('list', { type: ItemsOperationType.insert, at: -1, elements }));
+  await replica.router.write(
+    listUpdate('sorted', { type: ItemsOperationType.sort, from: utf8('list'), ...sorting }, true),
+  );
+  assert.ok(onBegin.mock.callCount() > 0);
+});
+
 test('other threads read under the lease only while requests are admitted', async (t) => {
-  const replica = newReplica(systemClock, true);
-  t.after(() => {
-    replica.stopTasks();
-    return replica.stop();
-  });
-  await replica.start(true);
+  const replica = await startAlone(t);
   const view = new LeaseView(replica.leaseTable.memory, systemClock, () => {});
   const canRead = (): boolean => {
     replica.leaseTable.open({ monotonicMs: Number.POSITIVE_INFINITY, wallMs: Number.POSITIVE_INFINITY }, 0);
@@ -144,17 +178,7 @@ test('replaying a backup does not advance log time, because the founder may set 
 });
 
 test('a sort is rejected if an unapplied write makes its source too large, and the source stays writable', async (t) => {
-  const replica = newReplica(systemClock, true);
-  t.after(() => {
-    replica.stopTasks();
-    return replica.stop();
-  });
-  await replica.start(true);
-  const listUpdate = (key: string, operation: ItemsOperation, replaces = false): UpdateCommand => ({
-    type: CommandType.update,
-    key: utf8(key),
-    update: { type: UpdateType.items, collection: CollectionType.list, event: 'rpush', operation, replaces },
-  });
+  const replica = await startAlone(t);
   const push = (key: string, count: number) =>
     replica.router.write(
       listUpdate(key, { type: ItemsOperationType.insert, at: -1, elements: new Array(count).fill(utf8('1')) }),
@@ -171,7 +195,6 @@ test('a sort is rejected if an unapplied write makes its source too large, and t
   for (const count of [1, 2_000]) {
     const source = `source ${count}`;
     await Promise.all([push('huge', 7), push(source, count)]);
-    const sorting = { order: 'number', isDescending: false, offset: 0, most: -1 } as const;
     const renamed = replica.router.write({
       type: CommandType.update,
       key: utf8('huge'),
