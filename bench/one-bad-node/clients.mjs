@@ -113,6 +113,8 @@ async function startProxy(bench, addresses) {
   ];
   const page = readFileSync(new URL('../../docs/redis.md', import.meta.url), 'utf8');
   const manualLines = [.../^\| HAProxy \|.*/m.exec(page)[0].matchAll(/`(.+?)`/g)].map(([, line]) => line);
+  // The manual adds this option for clients without timeouts.
+  manualLines.push(`${manualLines.pop()} ${/append `(.+?)` to the `server` line/.exec(page)[1]}`);
   const readiness = 'option httpchk GET /-/ready';
   const server = (port) => `server node1 node1:${port} check port 9200 inter 1s fall 2`;
   const lines = [

@@ -81,7 +81,7 @@ test('teams share a cluster from Go, Python and ccache, also after a node has fa
   writeFileSync(join(cwd, 'one.c'), 'int one(void) { return 1; }\n');
   assert.match(await shell('ci', build), /^remote_storage_hit\t0$/m);
   assert.match(await shell('ci', build), /^remote_storage_hit\t[1-9]/m);
-  assert.match(await client('callers'), /^ci +write +ci\/ +\d+ +\d+ +\d+\.\d% .*\nshop .*\nretired .* unused$/m);
+  assert.match(await client('callers'), /^ci +write +ci\/ +- +- +\d+ +\d+ +\d+\.\d% .*\nshop .*\nretired .* unused$/m);
 
   await nodes[0]!.kill();
   await eventually('there is a new leader', async () => /node[23].*is_leader:true/.test(await client('servers')));

@@ -87,7 +87,9 @@ test('the TLS port refuses plaintext with an explanation', { skip }, async () =>
   }
   connectHttp2(`http://127.0.0.1:${node.rpcPort}`).on('error', () => {});
   await eventually('the node logs the gRPC client', () => node.output.includes('rejected a plaintext gRPC client'));
-  assert.equal(node.output.match(/"from":"127\.0\.0\.1".*rejected a plaintext Redis client/g)?.length, 1);
+  const warnings = node.output.match(/"from":"127\.0\.0\.1".*rejected a plaintext Redis client/g)?.length ?? 0;
+  // Each I/O thread limits its own warnings.
+  assert.ok(warnings >= 1 && warnings <= (Number(process.env['DCACHE_IO_THREADS']) || 1), `${warnings} warnings`);
   assert.ok(!node.output.includes(full));
 });
 
