@@ -49,7 +49,8 @@ test('teams share a cluster from Go, Python and ccache, also after a node has fa
     ...{ GOCACHE: join(folder, 'go'), GRPC_GO_RETRY: 'on' },
   });
   const shell = async (team: string, script: string): Promise<string> => {
-    const { stdout, stderr } = await run('bash', ['-ec', script], { cwd, env: envOf(team) });
+    // With a socket as its input, Bash can read ~/.bashrc, which may select another Python.
+    const { stdout, stderr } = await run('bash', ['--norc', '-ec', script], { cwd, env: envOf(team) });
     return stdout + stderr;
   };
   const client = async (...args: string[]): Promise<string> => {
