@@ -41,7 +41,11 @@ test('the commands of the page print what it shows', async (t) => {
       else if (line.startsWith('$ ')) commands.push(line.slice(2));
       else expected.push(line);
   const env = { ...process.env, PATH: `${resolve('node_modules/.bin')}:${process.env.PATH}` };
-  const shell = spawn('bash', ['-ec', `${commands.join('\n')}\nwait`], { cwd: directory, env, detached: true });
+  const shell = spawn('bash', ['--norc', '-ec', `${commands.join('\n')}\nwait`], {
+    cwd: directory,
+    env,
+    detached: true,
+  });
   t.after(() => {
     // After a failed command, servers may still be running.
     if (shell.exitCode !== 0) process.kill(-shell.pid, 'SIGKILL');

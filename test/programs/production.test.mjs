@@ -23,7 +23,7 @@ test('the production guide deploys and restores its example, and moves it from R
   assert.equal(expected.length, 12);
 
   const cleanUp = `trap 'kill $(jobs -p) 2>/dev/null || true' EXIT`;
-  const shell = spawn('bash', ['-ec', `${cleanUp}\n${script}`], { cwd, stdio: ['ignore', 'pipe', 'pipe'] });
+  const shell = spawn('bash', ['--norc', '-ec', `${cleanUp}\n${script}`], { cwd, stdio: ['ignore', 'pipe', 'pipe'] });
   const [output, log, [code]] = await Promise.all([text(shell.stdout), text(shell.stderr), once(shell, 'exit')]);
   assert.equal(code, 0, output + log);
   assert.deepEqual(output.match(/^(order|sessions|dcache_).*/gm), expected, output + log);

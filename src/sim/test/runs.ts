@@ -66,7 +66,7 @@ export function everyRun<Summary>(condition: (summary: Summary) => boolean): Goa
   return (summaries) => summaries.every(condition);
 }
 
-/** Returns the goal that a figure exceeds `minimum` on average. A simulation that injects its faults rarely misses it. */
+/** Returns the goal that a figure exceeds `minimum` on average. It fails if faults become too rare. */
 export function onAverage<Name extends string>(name: Name, minimum: number): Goal<Readonly<Record<Name, number>>> {
   return (summaries) => summaries.reduce((total, summary) => total + summary[name], 0) > minimum * summaries.length;
 }

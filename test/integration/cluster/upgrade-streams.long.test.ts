@@ -71,7 +71,7 @@ test('consumer groups reply as in Redis while the released version and this one 
   }
   for (const key of keys) {
     const [summary] = await reference.pipeline([['XPENDING', key, 'g']]);
-    assert.ok(Number(/:(\d+)/.exec(summary!)![1]) > 256, 'the group has grown enough to get an index');
+    assert.ok(Number(/:(\d+)/.exec(summary!)![1]) > 256, 'the group has many pending entries');
     await compare([
       ['XGROUP', 'DELCONSUMER', key, 'g', 'a'],
       ['XPENDING', key, 'g'],

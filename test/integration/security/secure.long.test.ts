@@ -211,7 +211,9 @@ test("the manual's certificates pass strict verification, and its tokens fit int
   );
   const tarball = /dcache-[\d.]+tgz/.exec(manual)![0];
   const script = [`touch ${tarball}; scp() { :; }`, secrets, nodes, ...verify, 'cat *.token'].join('\n');
-  const { code, stdout, stderr } = await run('bash', ['-ec', script], { cwd: temporaryDirectory('dcache-manual-') });
+  const { code, stdout, stderr } = await run('bash', ['--norc', '-ec', script], {
+    cwd: temporaryDirectory('dcache-manual-'),
+  });
   assert.equal(code, 0, stderr);
   assert.match(stdout, /^(\w{16,}\n){3}$/);
 });
