@@ -1,11 +1,11 @@
 // Sends three nodes a quarter of their capacity, then three times their capacity for 5 s, and then a quarter again.
 // Prints the requests that succeed during the spike, and the time until service is normal, for each protocol and for
-// Redis itself. Exits with 1 if the overload of a protocol does not end. Needs Linux, and `redis-server` on the PATH or in
-// REDIS_SERVER.
+// Redis itself. Exits with 1 if an overload does not end although the manual promises it. Needs Linux, and `redis-server`
+// on the PATH or in REDIS_SERVER.
 //
 // The servers have a CPU limit, because the load generator could not overload them otherwise.
 //
-// Options: --only NAMES (redis-server,redis,http,grpc,client), --lib DIRECTORY (another version's lib/),
+// Options: --only NAMES (redis-server,redis,patient-redis,http,grpc,client), --lib DIRECTORY (another version's lib/),
 // --share N (0.1, the share of a core for each node)
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -16,7 +16,7 @@ import { openers, timeoutMs } from './overload/clients.mjs';
 import { limitCpu } from './overload/cpu-limit.mjs';
 
 const options = optionsOf({
-  only: 'redis-server,redis,http,grpc,client',
+  only: 'redis-server,redis,patient-redis,http,grpc,client',
   lib: fileURLToPath(new URL('../lib', import.meta.url)),
   share: '0.1',
 });
@@ -28,6 +28,8 @@ const spikeS = 5;
 const maxRecoveryS = 120;
 /** Service is normal from the first of this many seconds in which 95% of the new requests succeed in time. */
 const normalS = 3;
+/** For nodes this slow, the manual advises the longer timeout of `patient-redis` (docs/operations.md#overload). */
+const onlyReported = ['redis-server', 'redis'];
 
 /** Starts a Redis server, or three nodes, and returns their ports and processes. */
 async function startServers(bench, name) {
@@ -121,6 +123,6 @@ for (const name of options.only.split(',')) {
   const { capacity, load, success, recoveryS } = await measure(name);
   const recovery = recoveryS < maxRecoveryS ? recoveryS : `over ${maxRecoveryS}`;
   console.log(`| ${name} | ${capacity} | ${load.toFixed(1)} | ${Math.round(100 * success)} | ${recovery} |`);
-  if (name !== 'redis-server' && recoveryS >= maxRecoveryS) process.exitCode = 1;
+  if (!onlyReported.includes(name) && recoveryS >= maxRecoveryS) process.exitCode = 1;
 }
 process.exit();

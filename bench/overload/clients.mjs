@@ -7,15 +7,24 @@ import { pathToFileURL } from 'node:url';
 import { Redis } from 'ioredis';
 
 export const timeoutMs = 1_500;
+/** The timeout that the manual advises for Redis clients of slow nodes. */
+const patientTimeoutMs = 10_000;
 const connections = 30;
 const value = Buffer.alloc(1_000, 'v');
 const ignore = () => {};
 
-export const openers = { 'redis-server': redis, redis, http, grpc, client };
+export const openers = {
+  'redis-server': (ports) => redis(ports, timeoutMs),
+  redis: (ports) => redis(ports, timeoutMs),
+  'patient-redis': (ports) => redis(ports, patientTimeoutMs),
+  http,
+  grpc,
+  client,
+};
 
-function redis(ports) {
+function redis(ports, socketTimeout) {
   const clients = Array.from({ length: connections }, (_, at) =>
-    new Redis({ port: ports[at % ports.length], socketTimeout: timeoutMs, connectTimeout: 500 }).on('error', ignore),
+    new Redis({ port: ports[at % ports.length], socketTimeout, connectTimeout: 500 }).on('error', ignore),
   );
   return {
     send: (count, key, isWrite) =>
