@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { BytesError } from '#base';
+import { extendedFormat, UnreadableValue } from '../core/record/entry.ts';
 import { CacheError } from '../errors.ts';
 import { createCopier } from './copy.ts';
 import { decodeValue } from './decode.ts';
@@ -96,21 +97,21 @@ test('a function, a symbol, a promise or shared memory is refused, and the error
   assert.deepEqual(roundTrip({ a: 1 }), { a: 1 });
 });
 
-test('bytes that are not a complete value are an error', async () => {
+test('bytes that are not a complete value are an error', () => {
   const bytes = encodeValue({ list: [1, 'two', new Map([['three', new Uint8Array(4)]])], date: new Date(5) });
   for (let end = 0; end < bytes.length; end++)
     assert.throws(() => decodeValue(bytes.subarray(0, end)), BytesError, `cut at ${end}`);
-  await fc.assert(
-    fc.property(fc.nat(bytes.length - 1), fc.nat(255), (at, value) => {
-      const changed = bytes.slice();
-      changed[at] = value;
+  for (const at of bytes.keys())
+    for (let byte = 0; byte < 256; byte++) {
+      const changed = Uint8Array.from(bytes).fill(byte, at, at + 1);
       try {
         decodeValue(changed);
       } catch (error) {
-        assert.ok(error instanceof BytesError, String(error));
+        // In the extended format, an unknown tag may come from a later version.
+        const expected = changed[0] === extendedFormat ? UnreadableValue : BytesError;
+        assert.ok(error instanceof expected, `${byte} at ${at}: ${error}`);
       }
-    }),
-  );
+    }
   // A wrong count does not allocate memory.
   assert.throws(() => decodeValue(new Uint8Array([1, 12, 0xff, 0xff, 0xff, 0x7f])), BytesError);
 });
