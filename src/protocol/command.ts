@@ -151,7 +151,7 @@ export interface ConfigureCommand {
   readonly type: typeof CommandType.configure;
   /** Limit for the logical size of all entries. */
   readonly maxBytes: number;
-  /** The eviction policy's name. Unless `only` is set, the policy can change only while the cache is empty. */
+  /** The eviction policy's name. Unless `only` is set, a stored policy can change only while the cache is empty. */
   readonly eviction: string;
   /** Changes only this setting, so that a node with a stale value of the other setting does not revert it. */
   readonly only?: 'maxBytes' | 'eviction' | undefined;

@@ -106,6 +106,8 @@ export type ContentCommand =
 export class CacheContent implements Keyspace {
   store: Store;
   eviction: EvictionPolicy;
+  /** Whether a command or a snapshot has set `eviction`. Until then, it is this node's option. */
+  hasStoredPolicy = false;
   /**
    * The latest revision. Every applied write increases it by one, so no two writes have the same revision. A renewal
    * skips ahead by up to `renewalRevisionStep`.
@@ -331,29 +333,30 @@ export class CacheContent implements Keyspace {
   }
 
   /**
-   * Changes the memory limit or eviction policy. Unless `only` is set, a policy change replaces the store, so it is
-   * allowed only while there are no keys.
+   * Changes the memory limit or eviction policy. Unless `only` is set, a stored policy can change only while there are
+   * no keys. The first policy of a log always applies, because writes can precede it, and local options differ.
    */
   #configure(command: ConfigureCommand): Reply {
     const { only, eviction } = command;
-    if (only === 'eviction') {
-      if (!isEvictionPolicy(eviction)) return { type: ReplyType.preconditionFailed, revision: this.revision };
-      this.eviction = eviction;
-      this.store.setEviction(eviction);
-      return ok(++this.revision);
-    }
-    if (!only && eviction !== this.eviction) {
-      if (keyCountOf(this.store) > 0 || !isEvictionPolicy(eviction))
+    if (only === 'eviction' || (!only && eviction !== this.eviction)) {
+      const keepsStore = only === 'eviction' || keyCountOf(this.store) > 0;
+      if (!isEvictionPolicy(eviction) || (!only && keepsStore && this.hasStoredPolicy))
         return { type: ReplyType.preconditionFailed, revision: this.revision };
       this.eviction = eviction;
-      // Treat the function libraries as evicted, so that `#restoreLibraries` copies them into the new store.
-      this.#evictedLibraries = this.store.get(librariesKey)?.value;
-      this.store = new Store({ ...this.#options, eviction, evictionVersion: this.#evictionVersion });
-      this.store.advance(this.stampMs);
-      this.#listenForRemovals();
+      if (keepsStore) this.store.setEviction(eviction);
+      else this.#replaceStore();
     }
-    this.store.setMaxBytes(command.maxBytes, workBudget);
+    if (only !== 'maxBytes') this.hasStoredPolicy = true;
+    if (only !== 'eviction') this.store.setMaxBytes(command.maxBytes, workBudget);
     return ok(++this.revision);
+  }
+
+  #replaceStore(): void {
+    // Treat the function libraries as evicted, so that `#restoreLibraries` copies them into the new store.
+    this.#evictedLibraries = this.store.get(librariesKey)?.value;
+    this.store = new Store({ ...this.#options, eviction: this.eviction, evictionVersion: this.#evictionVersion });
+    this.store.advance(this.stampMs);
+    this.#listenForRemovals();
   }
 
   /** The `Change.index` of the last applied entry or snapshot: its log index plus `indexBase`. */

@@ -248,3 +248,35 @@ test('only large values count as bulk bytes, so a log of small ones stays short'
   machine.apply(set('small', 'x'.repeat(2_000)));
   assert.equal(machine.inner.bulkBytes, 50_000);
 });
+
+test("writes before a log's first configure get the same revisions with any local policy", () => {
+  const policies = ['sieve', 's3fifo', 'fifo', 'volatile', 'none'] as const;
+  for (const eviction of policies)
+    for (const local of policies) {
+      const [first, other] = [eviction, local].map((option) => {
+        const machine = new Machine(1_048_576, option);
+        const replies = machine.apply(
+          set('early', '1'),
+          { type: CommandType.configure, maxBytes: 5_000, eviction },
+          set('late', '1'),
+          set('late', '2', { condition: { type: ConditionType.revision, revision: 3 } }),
+        );
+        assert.deepEqual(replies, [ok(1), ok(2), ok(3), ok(4)], `${local}, then ${eviction}`);
+        assert.deepEqual([machine.get('early'), machine.inner.eviction], ['1', eviction]);
+        for (let at = 0; at < 20; at++) machine.one(set(`key-${at}`, 'x'.repeat(500)));
+        return machine.inner.stateHash();
+      });
+      // These are the defaults. Other policies may put the early key into different queues.
+      if ([eviction, local].every((policy) => policy === 'sieve' || policy === 'none')) assert.equal(other, first);
+    }
+});
+
+test('once a command or a snapshot has set the policy, configure cannot replace it while there are keys', async () => {
+  const configure = { type: CommandType.configure, maxBytes: 5_000, eviction: 'sieve' } as const;
+  const [bootstrapped, switched, restored] = [new Machine(), new Machine(), new Machine()];
+  bootstrapped.apply(configure, set('a', '1'));
+  switched.apply({ ...configure, only: 'eviction' }, set('a', '1'));
+  await restored.inner.restore(cut(bootstrapped.bytes()));
+  for (const machine of [bootstrapped, switched, restored])
+    assert.equal(machine.one({ ...configure, eviction: 'fifo' }).type, ReplyType.preconditionFailed);
+});

@@ -331,6 +331,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     content.revision = revision;
     content.stampMs = stampMs;
     content.eviction = eviction;
+    content.hasStoredPolicy = true;
     this.directory = directory;
     this.#sessions = sessions;
     this.#idempotency = idempotency;
