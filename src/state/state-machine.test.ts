@@ -280,3 +280,16 @@ test('once a command or a snapshot has set the policy, configure cannot replace 
   for (const machine of [bootstrapped, switched, restored])
     assert.equal(machine.one({ ...configure, eviction: 'fifo' }).type, ReplyType.preconditionFailed);
 });
+
+test('a change of only the policy keeps the limit, even without keys', () => {
+  const machine = new Machine();
+  machine.one({ type: CommandType.configure, maxBytes: 5_000, eviction: 'sieve' });
+  machine.one({ type: CommandType.configure, only: 'eviction', maxBytes: 9_000, eviction: 'none' });
+  assert.deepEqual([machine.inner.store.stats().maxBytes, machine.inner.eviction], [5_000, 'none']);
+});
+
+test('a change of only the limit does not count as the first policy of a log', () => {
+  const configure = { type: CommandType.configure, maxBytes: 5_000, eviction: 'sieve' } as const;
+  const machine = new Machine(1_048_576, 'none');
+  assert.deepEqual(machine.apply(set('a', '1'), { ...configure, only: 'maxBytes' }, configure), [ok(1), ok(2), ok(3)]);
+});
