@@ -1,7 +1,7 @@
 // Sends three nodes a quarter of their capacity, then three times their capacity for 5 s, and then a quarter again.
 // Prints the requests that succeed during the spike, and the time until service is normal, for each protocol and for
-// Redis itself. Exits with 1 if an overload does not end although the manual promises it. Needs Linux, and `redis-server`
-// on the PATH or in REDIS_SERVER.
+// Redis itself. Exits with 1 if an overload does not end, except for `redis-server` and `redis`. Needs Linux, and
+// `redis-server` on the PATH or in REDIS_SERVER.
 //
 // The servers have a CPU limit, because the load generator could not overload them otherwise.
 //

@@ -334,7 +334,7 @@ export class CacheContent implements Keyspace {
 
   /**
    * Changes the memory limit or eviction policy. Unless `only` is set, a stored policy can change only while there are
-   * no keys. The first policy of a log always applies, because writes can precede it, and local options differ.
+   * no keys. A log from 0.6.0 or earlier starts without a snapshot, so its first policy applies even after writes.
    */
   #configure(command: ConfigureCommand): Reply {
     const { only, eviction } = command;
