@@ -15,7 +15,11 @@ const noAuth = '-NOAUTH Authentication required.';
 
 async function start(t: TestContext, options: EmbeddedOptions): Promise<EmbeddedRedis & { readonly log: string[] }> {
   const log: string[] = [];
-  const logger = { ...silentLogger, warn: (_: object, message: string) => void log.push(message) };
+  const warn = (_: object, message: string): void => {
+    // This warning depends on the machine's load.
+    if (message !== 'detected a slow request') log.push(message);
+  };
+  const logger = { ...silentLogger, warn };
   const redis = await embedRedis({ drainMs: 0, ...options, logger });
   t.after(() => redis.stop());
   return Object.assign(redis, { log });
