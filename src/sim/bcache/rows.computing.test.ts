@@ -61,7 +61,7 @@ for (const [bug, story, right, wrong] of [
   ['a tombstone hides its own version', 'store', 'candidate.isFromTier !== true', 'true'],
   ['large values outlive their TTL', 'store', 'record.value.length > maxHeldBytes', 'false'],
   ['a large value is sent blindly', 'store', 'isGuess && text.length > maxGuessLength', 'false'],
-  ['a slow write is repeated', 'store', 'isRetry: true', 'isRetry: false'],
+  ['a slow write is repeated', 'store', 'if (timeouts.hasEndedLate)', 'if (false)'],
   ['nobody reads the invalidations', 'store', 'nowMs < this.#nextCheckAtMs', 'true'],
   ['a burst raises floors', 'burst', 'this.hashedTombstones.keepOverflow();', ''],
 ] as const)
