@@ -338,25 +338,35 @@ export class CacheContent implements Keyspace {
    */
   #configure(command: ConfigureCommand): Reply {
     const { only, eviction } = command;
-    if (only === 'eviction' || (!only && eviction !== this.eviction)) {
-      const keepsStore = only === 'eviction' || keyCountOf(this.store) > 0;
-      if (!isEvictionPolicy(eviction) || (!only && keepsStore && this.hasStoredPolicy))
-        return { type: ReplyType.preconditionFailed, revision: this.revision };
-      this.eviction = eviction;
-      if (keepsStore) this.store.setEviction(eviction);
-      else this.#replaceStore();
+    if (only !== 'maxBytes') {
+      const isApplied = only === 'eviction' ? this.#switchPolicy(eviction) : this.#initializePolicy(eviction);
+      if (!isApplied) return { type: ReplyType.preconditionFailed, revision: this.revision };
+      this.hasStoredPolicy = true;
     }
-    if (only !== 'maxBytes') this.hasStoredPolicy = true;
     if (only !== 'eviction') this.store.setMaxBytes(command.maxBytes, workBudget);
     return ok(++this.revision);
   }
 
-  #replaceStore(): void {
+  /** Changes the policy and keeps the entries. Returns false if the policy is unknown. */
+  #switchPolicy(eviction: string): boolean {
+    if (!isEvictionPolicy(eviction)) return false;
+    this.eviction = eviction;
+    this.store.setEviction(eviction);
+    return true;
+  }
+
+  /** Sets the policy of a new cluster. Returns false if it is unknown, or if there are keys and another stored policy. */
+  #initializePolicy(eviction: string): boolean {
+    if (eviction === this.eviction) return true;
+    if (keyCountOf(this.store) > 0) return !this.hasStoredPolicy && this.#switchPolicy(eviction);
+    if (!isEvictionPolicy(eviction)) return false;
+    this.eviction = eviction;
     // Treat the function libraries as evicted, so that `#restoreLibraries` copies them into the new store.
     this.#evictedLibraries = this.store.get(librariesKey)?.value;
-    this.store = new Store({ ...this.#options, eviction: this.eviction, evictionVersion: this.#evictionVersion });
+    this.store = new Store({ ...this.#options, eviction, evictionVersion: this.#evictionVersion });
     this.store.advance(this.stampMs);
     this.#listenForRemovals();
+    return true;
   }
 
   /** The `Change.index` of the last applied entry or snapshot: its log index plus `indexBase`. */

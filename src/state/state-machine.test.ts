@@ -123,7 +123,7 @@ test('no command that a log can contain makes apply throw, because this would st
   assert.throws(() => machine.one({ ...set('a', 'x'), flags: 2 ** 32 } as Command), /flags must be from 0 to 2\^32-1/);
 });
 
-test('configure sets the limit at once; the policy can change only while the cache is empty', () => {
+test('configure sets the limit at once; a stored policy can change only while the cache is empty', () => {
   const machine = new Machine();
   assert.deepEqual(machine.one({ type: CommandType.configure, maxBytes: 5_000, eviction: 'fifo' }), ok(1));
   assert.equal(machine.inner.store.stats().maxBytes, 5_000);
