@@ -195,6 +195,20 @@ test('a joint configuration ends once, even if other entries are applied at the 
   assert.deepEqual(membersAt(network, 2), { voters: [1, 2], votersOutgoing: [], learners: [] });
 });
 
+for (const end of ['times out', 'is canceled'])
+  test(`a joint configuration ends without further writes after a leadership transfer that ${end}`, () => {
+    const network = started();
+    const leader = network.node(1);
+    network.isolate(3);
+    leader.proposeConfChange({ transition: Transition.jointImplicit, changes: [remove(3)] });
+    leader.transferLeader(3);
+    network.settle();
+    assert.deepEqual(membersAt(network, 2).votersOutgoing, [1, 2, 3], 'the transfer blocks proposals');
+    if (end === 'is canceled') leader.transferLeader(1);
+    network.tick(10, [1]);
+    assert.deepEqual(membersAt(network, 2), { voters: [1, 2], votersOutgoing: [], learners: [] });
+  });
+
 test('an explicit joint configuration stays until a change ends it (thesis §4.3)', () => {
   const network = started();
   network.node(1).proposeConfChange({ transition: Transition.jointExplicit, changes: [remove(3)] });

@@ -103,6 +103,7 @@ function tickLeader(state: RaftState, ticks: number): void {
     if (state.role !== Role.leader) return;
     // Cancel any leadership transfer that has timed out, so that proposals are accepted again.
     state.leadTransferee = noNode;
+    leaveJointIfDue(state);
   }
   if (state.heartbeatElapsed >= heartbeatTicks) {
     state.heartbeatElapsed = 0;
@@ -222,14 +223,20 @@ function handleSnapshotApplied(state: RaftState, metadata: SnapshotMetadata): vo
   advanceApplied(state, metadata.index, /* bytes */ 0);
 }
 
-/** Advances the applied index. A leader then proposes to leave a joint configuration that ends automatically. */
 function advanceApplied(state: RaftState, index: number, bytes: number): void {
-  const { log, tracker } = state;
+  const { log } = state;
   log.appliedTo(Math.max(index, log.applied), bytes);
+  leaveJointIfDue(state);
+}
+
+/**
+ * Makes a leader propose to leave a joint configuration that ends automatically. A leadership transfer drops the
+ * proposal, and an idle cluster applies no further entries, so the leader also retries after each election timeout.
+ */
+function leaveJointIfDue(state: RaftState): void {
+  const { log, tracker } = state;
   const { configuration } = tracker;
   if (!configuration.autoLeave || state.role !== Role.leader || log.applied < state.pendingConfIndex) return;
-  // Propose leaving the joint configuration. This is retried whenever entries are applied, because the proposal can be
-  // dropped, for example during a leadership transfer.
   const leave: Entry = { index: 0, term: 0, type: EntryType.confChangeV2, data: noBytes };
   const started = proposeAsLeader(state, [leave]).status === 'appended';
   state.trace?.({ kind: 'joint-leave', started, configuration });
