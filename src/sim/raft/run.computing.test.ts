@@ -8,12 +8,13 @@ import { temporaryDirectory } from '#testing';
 import { explore, type Goals, onAverage, someRun } from '../test/runs.ts';
 import { type RunOptions, type RunSummary, simulate } from './run.ts';
 
-/** Explores runs that must have no violation. An error contains the command that repeats the run. */
+/** Explores runs that must have no violation. An error contains the seed and the options of the run. */
 function hold(options: Omit<RunOptions, 'seed'>, goals: Goals<RunSummary> = {}, shares = 1): Promise<RunSummary[]> {
   const run = (seed: number): RunSummary => {
     const { violation, summary } = simulate({ ...options, seed });
     const what = `seed ${seed} of ${JSON.stringify(options)} breaks ${violation?.check}: ${violation?.message}`;
-    assert.equal(violation, undefined, `${what}; replay: npm run sim -- --from ${seed} --seeds 1`);
+    const replay = Object.keys(options).length === 0 ? `; replay: npm run sim -- --from ${seed} --seeds 1` : '';
+    assert.equal(violation, undefined, what + replay);
     return summary;
   };
   return explore(run, goals, shares);
