@@ -145,7 +145,7 @@ export const failoverBugs = [
     episode: 'failed node',
     case: { size: '3', kind: 'server', fault: 'others frozen' },
     file: 'server/serving/local-outage.ts',
-    edits: [['this.#unreachable.size >', 'silentVoters.length >']],
+    edits: [['return this.#isPartitioned;', 'return silentVoters.length > this.#maxUnreachable;']],
   },
   {
     name: 'closes-idle-connections',
