@@ -57,7 +57,12 @@ export class Maintenance {
     if (!head || node.leaderTerm() === undefined || chain.missingObject) return;
     const { missing, records } = await audit(chain.archive, head);
     this.#listPages = 1 + Math.floor(records / namesPerPage);
-    if (missing) this.#requestRepair(missing);
+    if (!missing) return;
+    // This node may have been paused while a successor added a snapshot and pruned what `head` needs.
+    await chain.read();
+    const isOutdated = chain.head !== undefined && chain.head.sequence > head.sequence;
+    const stillMissing = isOutdated ? (await audit(chain.archive, chain.head)).missing : missing;
+    if (stillMissing) this.#requestRepair(stillMissing);
   }
 
   async #pruneIfDue(): Promise<void> {
