@@ -1,4 +1,4 @@
-import { audit, isFull, prune, sweepTestObjects } from '#backup';
+import { audit, type Head, isFull, prune, sweepTestObjects } from '#backup';
 import type { BackupContext } from './backup-context.ts';
 
 type Context = Pick<
@@ -52,17 +52,29 @@ export class Maintenance {
 
   /** Verifies that the objects needed for a restore exist, and schedules a snapshot if one is missing. */
   async audit(): Promise<void> {
-    const { chain, uploader, node } = this.#context;
+    const { chain, uploader, node, tasks } = this.#context;
     const { head } = uploader;
     if (!head || node.leaderTerm() === undefined || chain.missingObject) return;
     const { missing, records } = await audit(chain.archive, head);
     this.#listPages = 1 + Math.floor(records / namesPerPage);
     if (!missing) return;
-    // This node may have been paused while a successor added a snapshot and pruned what `head` needs.
+    // Set this first, because the next requests may fail, or take longer than the final upload waits.
+    chain.missingObject = missing;
+    const isSuperseded = await this.#hasIntactSuccessor(head);
+    if (isSuperseded && chain.missingObject === missing) chain.missingObject = undefined;
+    else tasks.wake('upload');
+  }
+
+  /**
+   * Whether a later record continues `head` and has all its objects. This node may have been paused while another leader
+   * added a snapshot and pruned what `head` needs.
+   */
+  async #hasIntactSuccessor({ sequence, cluster }: Head): Promise<boolean> {
+    const { chain } = this.#context;
     await chain.read();
-    const isOutdated = chain.head !== undefined && chain.head.sequence > head.sequence;
-    const stillMissing = isOutdated ? (await audit(chain.archive, chain.head)).missing : missing;
-    if (stillMissing) this.#requestRepair(stillMissing);
+    const { head } = chain;
+    if (!head || head.sequence <= sequence || ![head.cluster, ...head.predecessors].includes(cluster)) return false;
+    return !(await audit(chain.archive, head)).missing;
   }
 
   async #pruneIfDue(): Promise<void> {
