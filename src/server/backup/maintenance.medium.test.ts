@@ -4,6 +4,7 @@ import { pathToFileURL } from 'node:url';
 import { Archive, type Head, openStorage, prune } from '#backup';
 import { CacheStateMachine } from '#state';
 import { temporaryDirectory } from '#testing';
+import type { BackupContext } from './backup-context.ts';
 import { Maintenance } from './maintenance.ts';
 import { Chain } from './upload/chain.ts';
 
@@ -30,7 +31,7 @@ async function startLeader() {
     node: { leaderTerm: () => 1 },
     tasks: { wake: (name: string) => woken.push(name) },
     clock: { monotonicMs: () => 0 },
-  });
+  } as unknown as BackupContext);
   return { archive, head, chain, woken, maintenance };
 }
 
