@@ -22,7 +22,7 @@ export interface RespStream {
   listener: StreamListener;
   /** Asks the leader to append a batch. Wait until the listener receives it, or a failure, before sending another. */
   send(body: Uint8Array): void;
-  /** On the leader, appends the messages of the most recently applied log entry that carries `receipt`. */
+  /** On the leader, appends the messages of its own log entry that carries `receipt` and was just applied. */
   sendCommitted(bodies: readonly Uint8Array[]): void;
   /**
    * Resolves once the messages of all applied log entries have arrived, a gap is detected, or the request times out.

@@ -100,6 +100,11 @@ export class MessageStream implements RespStream {
   #isBacklogComplete = false;
   /** The index of the last applied log entry that published messages. */
   #publishingIndex = 0;
+  /**
+   * The index of the entry whose messages `sendCommitted` gets next. That call follows the apply step, in which a deposed
+   * leader may also have applied the entries of later leaders.
+   */
+  #unsentIndex = 0;
   /** The number of this node's latest request. */
   #lastRequestNumber = 0;
   /** The last term in which a leader accepted one of this node's requests. */
@@ -138,11 +143,12 @@ export class MessageStream implements RespStream {
     this.#scheduleTick();
   }
 
-  /** On the leader, adds the messages of the log entry that was just applied. */
+  /** On the leader, adds the messages of its own log entry that was just applied. */
   sendCommitted(bodies: readonly Uint8Array[]): void {
     // Only the last batch completes the entry's messages. The others pass 0, which leaves `coveredIndex` unchanged.
     for (const [at, body] of bodies.entries())
-      this.#sequencer?.add(body, at === bodies.length - 1 ? this.#publishingIndex : 0);
+      this.#sequencer?.add(body, at === bodies.length - 1 ? this.#unsentIndex : 0);
+    this.#unsentIndex = 0;
     this.#scheduleTick();
   }
 
@@ -164,6 +170,7 @@ export class MessageStream implements RespStream {
     if (isSettled && leaderTerm > this.#term) this.#startSequencer(leaderTerm);
     if (leaderTerm === this.#sequencer?.term) this.#sequencer.checkCovered();
     this.#publishingIndex = index;
+    if (this.#unsentIndex <= this.#backlog.last.coveredIndex) this.#unsentIndex = index;
     if (this.#sequencer) this.#scheduleTick();
   }
 
@@ -262,6 +269,7 @@ export class MessageStream implements RespStream {
 
   #startSequencer(term: number): void {
     this.#enterTerm(term);
+    this.#unsentIndex = 0;
     this.#sequencer = new Sequencer(
       {
         backlog: this.#backlog,
