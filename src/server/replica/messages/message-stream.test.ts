@@ -40,8 +40,11 @@ test('a new leader whose log has refused its first barrier still delivers the me
   assert.deepEqual(delivered, [7]);
 });
 
-/** Starts the leader of term 2, whose stream is open. Its learner does not respond. */
-async function startOpenLeader() {
+/**
+ * Starts the leader of term 2, whose stream is open. Its learner does not respond. `earlyIndexes` are the entries of the
+ * scripts that it runs while it collects the backlogs.
+ */
+async function startOpenLeader(earlyIndexes: readonly number[] = []) {
   const clock = new HandClock();
   const log = {
     id: 1,
@@ -79,6 +82,10 @@ async function startOpenLeader() {
   stream.onReceiptApplied(stream.receipt, 5);
   Object.assign(log, { isSettled: true, leaderTerm: 2 });
   stream.onLeaderChange();
+  for (const index of earlyIndexes) {
+    stream.onReceiptApplied(stream.receipt, index);
+    stream.sendCommitted([Uint8Array.of(7)]);
+  }
   await wait();
   assert.ok(stream.isOpen);
   const depose = (): void => {
@@ -118,4 +125,20 @@ test('a script that commits after its leader has stopped waiting causes one gap,
   }
   assert.equal(gap.mock.callCount(), 1);
   assert.equal(reportedIndex(), 30);
+});
+
+test('a script that directly follows such a late script causes no second gap', async () => {
+  const { stream, gap, wait } = await startOpenLeader();
+  stream.onReceiptApplied(stream.receipt, 10);
+  stream.onReceiptApplied(stream.receipt, 20);
+  stream.sendCommitted([Uint8Array.of(7)]);
+  await wait();
+  assert.equal(gap.mock.callCount(), 1);
+});
+
+test('scripts that run while a new leader collects the backlogs cause no gap', async () => {
+  for (const indexes of [[10], [10, 20]]) {
+    const { gap } = await startOpenLeader(indexes);
+    assert.equal(gap.mock.callCount(), 0);
+  }
 });
