@@ -63,6 +63,19 @@ test('if a full cache refuses a batch, each task gets its own transaction', asyn
   assert.deepEqual(results.slice(1), ['-OOM', ':1', '-OOM']);
 });
 
+test('a script that a full cache refuses does not tell the stream that its messages are complete', async (t) => {
+  const { node, results, run } = make(new HandNode({ maxBytes: 10_000, eviction: 'none' }));
+  const { publisher, relay } = node.server;
+  Object.assign(relay, { stream: { receipt: utf8('m') } });
+  t.mock.getter(publisher, 'usesStream', () => true);
+  const commit = t.mock.method(publisher, 'commit', () => {});
+  for (const key of ['a', 'b', 'c']) {
+    run(`EVAL redis.call('SET','${key}',ARGV[1])\treturn\tredis.call('PUBLISH','c','m') 0 ${'x'.repeat(4_000)}`);
+    await node.commitAll();
+  }
+  assert.deepEqual([results, commit.mock.callCount()], [[':0', ':0', '-OOM'], 2]);
+});
+
 test('tasks that wait get items in the order of their arrival, and one that is stopped gets none', async () => {
   const { node, results, run } = make();
   const stopped = node.task('BLPOP q 0');

@@ -176,7 +176,8 @@ export class TaskQueue {
     const runEffects = (): void => {
       if (!isFullyRejected) for (const effect of batch.effects) guard.run('client', effect);
     };
-    if (batch.usesStream) publisher.commit(runEffects);
+    // A rejected transaction reports no receipt, so the stream would attribute this commit to another entry.
+    if (batch.usesStream && !isFullyRejected) publisher.commit(runEffects);
     else runEffects();
     const revision = reply?.revision ?? cache.revision;
     for (const { queued: queuedTask, outcomes, written, neededBytes, lacksScript, hasPublished } of batch.takenTasks) {
