@@ -106,8 +106,9 @@ class DriverRun {
     const scheduler = new Scheduler(new SeededRandom(options.seed));
     const { mutation } = options;
     const size = scheduler.pick([3, 3, 3, 4, 5, 5, 7]);
-    const isDurable = scheduler.chance(0.7);
-    const mix = drawFaults(scheduler, isDurable);
+    const isDurableBySeed = scheduler.chance(0.7);
+    const isDurable = options.isDurable ?? isDurableBySeed;
+    const mix = drawFaults(scheduler, isDurableBySeed);
     // This has random numbers of its own, so the runs of all other seeds are as they were before these faults existed.
     const special = new SeededRandom(~options.seed);
     const isOfMachines = special.below(8) === 0;
@@ -122,7 +123,7 @@ class DriverRun {
     this.#durationMs = options.durationMs ?? 60_000;
     this.#settings = {
       size: options.size ?? size,
-      isDurable: options.isDurable ?? isDurable,
+      isDurable,
       ...(options.neverEvicts && { neverEvicts: true }),
       usesLease,
       mutation,
