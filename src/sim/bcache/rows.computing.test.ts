@@ -24,7 +24,7 @@ test('with a conditional store, no fault leaves an older row or loses a value th
 
 test('a shared store stays small, and a slow write ends', async () => {
   for (const seed of [10, 11, 12, 13, 24])
-    assert.deepEqual(await new Rows(seed, { create: createCache }).run(), [], `seed ${seed}`);
+    assert.deepEqual(await new Rows(seed, { create: createCache, maxSlowTransfers: 12 }).run(), [], `seed ${seed}`);
 });
 
 /** With these limits, a thousand deletions are a burst. */

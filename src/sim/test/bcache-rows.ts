@@ -43,6 +43,11 @@ export interface RowsOptions {
   readonly store?: StoreKind;
   /** If given, there is no store, and a node deletes this many other keys in one call. */
   readonly burstSize?: number;
+  /**
+   * How often two slow writes may move their value, in either direction. The default is 16. With a store's own `swap`, they
+   * need 6 to 14 transfers, depending on when the first attempt ends. A writer that repeats them forever needs at least 17.
+   */
+  readonly maxSlowTransfers?: number;
 }
 
 interface Row {
@@ -141,7 +146,8 @@ export class Rows {
     if (this.#has('pages')) await this.#writePages();
     if (this.#has('eviction')) await this.#evict();
     await time.sleep(this.#has('kills', 'outage', 'narrow-link') ? 35_000 : 12_000);
-    if (this.#has('narrow-link') && pool.storeTrafficBytes > 12 * pageCount * storedPageBytes)
+    const { maxSlowTransfers = 16 } = this.#options;
+    if (this.#has('narrow-link') && pool.storeTrafficBytes > maxSlowTransfers * pageCount * storedPageBytes)
       this.#report('other', `two slow writes have moved ${pool.storeTrafficBytes} bytes`);
     for (const node of this.#nodes)
       if (!(await this.#within(maxFlushMs, node, node.cache.flush())) || node.cache.stats().storePending > 0)
