@@ -78,7 +78,8 @@ test('every node tells of one shard with all slots, and takes every key without 
 });
 
 test('reads that a client spreads are answered by all nodes', async () => {
-  const client = new IoCluster([{ host, port: cluster.nodes[0]!.rpcPort }], { scaleReads: 'all' });
+  // ioredis uses only the first address of a seed's name, which can be ::1. It then connects to the announced names.
+  const client = new IoCluster([{ host: '127.0.0.1', port: cluster.nodes[0]!.rpcPort }], { scaleReads: 'all' });
   clients.push(client.on('error', () => {}));
   await client.set('spread', 'value');
   const hasHits = async ({ rpcPort }: Node): Promise<boolean> =>
