@@ -28,6 +28,19 @@ test('a client that has read everything gets memory for its next response, and o
   assert.deepEqual([starved.isClosed, starved.bytes, stalled.isClosed], [false, 900, true]);
 });
 
+test('a client that has read everything outlasts those that took its memory and read nothing', () => {
+  const { connect, pass } = fullBudget();
+  const starved = connect(0);
+  for (let read = 0; read < 2; read++) void starved.wait(300);
+  const stalled = connect(1);
+  pass(3);
+  stalled.moved();
+  pass(4);
+  assert.deepEqual([starved.isClosed, starved.bytes, stalled.isClosed], [false, 900, false]);
+  pass(1);
+  assert.deepEqual([starved.isClosed, starved.bytes, stalled.isClosed], [false, 1_200, true]);
+});
+
 test('starved clients that block each other are disconnected as soon as stalled ones', () => {
   const { connect, pass } = fullBudget();
   const shares = [connect(0), connect(0), connect(0)];

@@ -181,11 +181,22 @@ export class NodeExchange implements HttpExchange {
       const reservation = new ResponseReservation(
         this.#resources.responseShareOf(this.#request.socket),
         this.#resources.slices,
+        () => this.#afterEarlierResponses(),
       );
       this.#reservation = reservation;
       this.#response.once('close', () => reservation.release());
     }
     return this.#reservation;
+  }
+
+  /** Resolves when the connection has closed, or has sent all earlier responses and passed its socket to this one. */
+  async #afterEarlierResponses(): Promise<void> {
+    if (this.#response.socket) return;
+    const { promise, resolve } = Promise.withResolvers<unknown>();
+    this.#response.once('socket', resolve);
+    const stopListening = this.onClose(() => resolve(undefined), /* includesHalfClose */ false);
+    await promise;
+    stopListening();
   }
 
   readBody(maxBytes: number): Promise<Uint8Array> {

@@ -140,6 +140,8 @@ export class HttpApi {
         if (heldMs > 0) this.#heldMs.set(socket, heldMs);
         if (unparsedBytes !== undefined && !unparsedBytes.includes('\n')) this.#socketsInRequestLine.add(socket);
         this.#nodeHttpSockets.add(socket);
+        // Each running request can listen for the end of the connection.
+        socket.setMaxListeners(socket.getMaxListeners() + maxConcurrentRequests);
         this.#server.emit('connection', socket);
         // TLS passes decrypted bytes even to a parser that has paused, which fails the connection. A `data` listener
         // makes `node:http` read through the stream instead, which buffers them.

@@ -1,11 +1,15 @@
 import assert from 'node:assert/strict';
+import type { Socket } from 'node:net';
 import { test } from 'node:test';
+import { SeededRandom } from '#base';
 import { defaultLimits } from '#protocol';
-import { HandClock, turn, until } from '#testing';
+import { HandClock, seedCount, turn, until } from '#testing';
 import { Client, get, start } from '../../test/http.ts';
 import { ClientResources } from '../client-resources.ts';
+import { HttpService } from './service.ts';
 
 const megabyte = 1_000_000;
+const firstSeed = Number(process.env['PROPERTY_SEED'] ?? 1);
 
 /** Starts a cache with a large value, and clients that do not read until the test tells them. */
 async function visit(maxBytes: number) {
@@ -24,7 +28,28 @@ async function visit(maxBytes: number) {
     clock.pass(1);
     return !resources.responses.open(() => {}).fits(megabyte);
   };
-  return { cache, clock, isFull, mux, port, resources, silent };
+  /** The server's end of each connection, by the client's port. */
+  const accepted = new Map<number | undefined, Socket>();
+  const responseShareOf = resources.responseShareOf.bind(resources);
+  resources.responseShareOf = (socket) => {
+    accepted.set(socket.remotePort, socket);
+    return responseShareOf(socket);
+  };
+  /** Reads in every second turn while the clock runs, until the client has received `count` large values. */
+  const readSlowly = (client: Client, count: number): Promise<boolean> => {
+    let receivedBytes = 0;
+    return until('all of it has arrived', () => {
+      const { socket, text } = client;
+      assert.equal(client.isClosed, false, `disconnected after ${text.length} bytes`);
+      if (socket.isPaused()) socket.resume();
+      else socket.pause();
+      // TCP's delays are in real time, so they must not count as this client's stall.
+      if (text.length > receivedBytes || !accepted.get(socket.localPort)?.writableLength) clock.pass(100);
+      receivedBytes = text.length;
+      return text.length > count * megabyte && text.endsWith('x'.repeat(megabyte));
+    });
+  };
+  return { cache, clock, isFull, mux, port, readSlowly, resources, silent };
 }
 
 test('unread answers of many connections have a common limit, while other clients are served', async () => {
@@ -45,22 +70,44 @@ test('unread answers of many connections have a common limit, while other client
 });
 
 test('a slow client gets its complete answers while others read nothing, and these are disconnected', async () => {
-  const { clock, isFull, port, silent } = await visit(10 * megabyte);
+  const { clock, isFull, port, readSlowly, silent } = await visit(10 * megabyte);
   const stalled = Array.from({ length: 30 }, () => silent(get('large').repeat(20)));
   await until('the limit is reached', isFull);
   const slow = new Client(port).send(get('large').repeat(20));
-  await until('all of it has arrived', () => {
-    // The client reads in every second turn.
-    if (slow.socket.isPaused()) slow.socket.resume();
-    else slow.socket.pause();
-    clock.pass(20);
-    return slow.text.length > 20 * megabyte && slow.text.endsWith('x'.repeat(1_000));
-  });
-  assert.equal(slow.isClosed, false);
+  await readSlowly(slow, 20);
   await until('the others are disconnected', () => {
     clock.pass(1_000);
     return stalled.some(({ socket }) => socket.resume() && socket.destroyed);
   });
+});
+
+for (let seed = firstSeed; seed < firstSeed + seedCount(40, 4); seed++)
+  test(`a busy node that reorders pipelined reads answers all of them, seed ${seed}`, async () => {
+    const random = new SeededRandom(seed);
+    const { port, readSlowly, resources, silent } = await visit((2 + random.below(6)) * megabyte);
+    resources.slices.checkTimeLeft = () => random.next() < 0.6;
+    for (let count = seed % 2 === 0 ? 0 : 5; count > 0; count--) silent(get('large').repeat(20));
+    await readSlowly(new Client(port).send(get('large').repeat(20)), 20);
+  });
+
+test('pipelined reads that wait for earlier responses end with their connection, and cause no warning', async (t) => {
+  const serve = t.mock.method(HttpService.prototype, 'serve');
+  const warn = t.mock.method(process, 'emitWarning', () => {});
+  const { cache, clock, resources, silent } = await visit(4 * megabyte);
+  let reads = 0;
+  cache.onRead = () => void reads++;
+  const { socket } = silent(get('large').repeat(60));
+  await until('the reads overlap', () => {
+    clock.pass(1);
+    return reads >= 16 && resources.responses.usedBytes > 0;
+  });
+  socket.destroy();
+  await until('everything is given back', () => resources.responses.usedBytes === 0);
+  const results = Promise.all(serve.mock.calls.map(({ result }) => result));
+  let hasEnded = false;
+  void results.then(() => (hasEnded = true));
+  await until('all requests have ended', () => hasEnded);
+  assert.equal(warn.mock.callCount(), 0);
 });
 
 test('clients that have disconnected hold no memory for their answers', async () => {
