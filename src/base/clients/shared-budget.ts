@@ -35,8 +35,7 @@ const maxOverLimitShares = 2;
  *
  * A client that needs more waits. If the budget is full, the client that has waited longest and the most recent arrival
  * may both exceed the limit, because incomplete requests could otherwise deadlock. While clients are waiting, those
- * that make no progress are evicted, starting with the client that has been stalled longest. Clients that have read
- * everything and wait for memory are evicted only if they block each other.
+ * that make no progress are evicted, starting with the client that has been stalled longest.
  */
 export class SharedBudget {
   #maxBytes: number;
@@ -175,11 +174,8 @@ export class SharedBudget {
 
   /** Evicts stalled clients, longest stall first, until no share is waiting for memory. */
   #evictStalled(): void {
-    const holders = [...this.#holders];
-    // Starved clients continue when the others have read or been evicted, unless they alone exceed the limit.
-    const isDeadlock = holders.reduce((sum, share) => sum + (share.isStarved ? share.bytes : 0), 0) > this.#maxBytes;
-    const stalled = holders
-      .filter((share) => this.#isEvictable(share) && (isDeadlock || !share.isStarved))
+    const stalled = [...this.#holders]
+      .filter((share) => this.#isEvictable(share))
       .sort((a, b) => a.movedAt - b.movedAt);
     // Retry the waiting shares before each eviction, because the previous eviction may have freed enough.
     for (const share of stalled) {

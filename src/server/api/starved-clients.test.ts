@@ -28,17 +28,18 @@ test('a client that has read everything gets memory for its next response, and o
   assert.deepEqual([starved.isClosed, starved.bytes, stalled.isClosed], [false, 900, true]);
 });
 
-test('a client that has read everything outlasts those that took its memory and read nothing', () => {
+test('a starved client does not make others wait for a slow reader', () => {
   const { connect, pass } = fullBudget();
-  const starved = connect(0);
-  for (let read = 0; read < 2; read++) void starved.wait(300);
-  const stalled = connect(1);
-  pass(3);
-  stalled.moved();
-  pass(4);
-  assert.deepEqual([starved.isClosed, starved.bytes, stalled.isClosed], [false, 900, false]);
+  const [slow, starved, other] = [connect(1), connect(0), connect(0)];
+  other.give(600);
+  for (const share of [slow, starved, starved]) void share.wait(300);
   pass(1);
-  assert.deepEqual([starved.isClosed, starved.bytes, stalled.isClosed], [false, 1_200, true]);
+  void other.wait(300);
+  for (let second = 0; second < 6; second++) {
+    slow.moved();
+    pass(1);
+  }
+  assert.deepEqual([other.bytes, slow.isClosed], [300, false]);
 });
 
 test('starved clients that block each other are disconnected as soon as stalled ones', () => {
