@@ -40,16 +40,17 @@ async function visit(maxBytes: number) {
     let receivedBytes = 0;
     return until('all of it has arrived', () => {
       const { socket, text } = client;
+      if (text.length > count * megabyte && text.endsWith('x'.repeat(megabyte))) return true;
       assert.equal(client.isClosed, false, `disconnected after ${text.length} bytes`);
       if (socket.isPaused()) socket.resume();
       else socket.pause();
       // TCP's delays are in real time, so they must not count as this client's stall.
       if (text.length > receivedBytes || !accepted.get(socket.localPort)?.writableLength) clock.pass(100);
       receivedBytes = text.length;
-      return text.length > count * megabyte && text.endsWith('x'.repeat(megabyte));
+      return false;
     });
   };
-  return { cache, clock, isFull, mux, port, readSlowly, resources, silent };
+  return { accepted, cache, clock, isFull, mux, port, readSlowly, resources, silent };
 }
 
 test('unread answers of many connections have a common limit, while other clients are served', async () => {
@@ -84,10 +85,14 @@ test('a slow client gets its complete answers while others read nothing, and the
 for (let seed = firstSeed; seed < firstSeed + seedCount(40, 4); seed++)
   test(`a busy node that reorders pipelined reads answers all of them, seed ${seed}`, async () => {
     const random = new SeededRandom(seed);
-    const { port, readSlowly, resources, silent } = await visit((2 + random.below(6)) * megabyte);
+    const { accepted, port, readSlowly, resources, silent } = await visit((2 + random.below(6)) * megabyte);
     resources.slices.checkTimeLeft = () => random.next() < 0.6;
     for (let count = seed % 2 === 0 ? 0 : 5; count > 0; count--) silent(get('large').repeat(20));
-    await readSlowly(new Client(port).send(get('large').repeat(20)), 20);
+    const client = new Client(port).send(get('large').repeat(20));
+    if (seed % 4 === 0) client.socket.end();
+    await readSlowly(client, 20);
+    const listenerCount = accepted.get(client.socket.localPort)?.listenerCount('close') ?? 0;
+    assert.ok(listenerCount < 10, `${listenerCount} listeners remain`);
   });
 
 test('pipelined reads that wait for earlier responses end with their connection, and cause no warning', async (t) => {
