@@ -28,6 +28,11 @@ async function visit(maxBytes: number) {
     clock.pass(1);
     return !resources.responses.open(() => {}).fits(megabyte);
   };
+  /** The clock must run, because a paused connection notices the disconnect only when it gets memory and writes. */
+  const isEmpty = (): boolean => {
+    clock.pass(1);
+    return resources.responses.usedBytes === 0;
+  };
   /** The server's end of each connection, by the client's port. */
   const accepted = new Map<number | undefined, Socket>();
   const responseShareOf = resources.responseShareOf.bind(resources);
@@ -50,11 +55,11 @@ async function visit(maxBytes: number) {
       return false;
     });
   };
-  return { accepted, cache, clock, isFull, mux, port, readSlowly, resources, silent };
+  return { accepted, cache, clock, isEmpty, isFull, mux, port, readSlowly, resources, silent };
 }
 
 test('unread answers of many connections have a common limit, while other clients are served', async () => {
-  const { isFull, port, resources, silent } = await visit(20 * megabyte);
+  const { isEmpty, isFull, port, resources, silent } = await visit(20 * megabyte);
   const clients = Array.from({ length: 60 }, () => silent(get('large').repeat(20)));
   await until('the limit is reached', isFull);
   for (let i = 0; i < 100; i++) {
@@ -67,7 +72,7 @@ test('unread answers of many connections have a common limit, while other client
   await other.answers(1);
   assert.deepEqual(other.statuses, [200]);
   for (const { socket } of clients) socket.destroy();
-  await until('everything is given back', () => resources.responses.usedBytes === 0);
+  await until('everything is given back', isEmpty);
 });
 
 test('a slow client gets its complete answers while others read nothing, and these are disconnected', async () => {
@@ -98,7 +103,7 @@ for (let seed = firstSeed; seed < firstSeed + seedCount(40, 4); seed++)
 test('pipelined reads that wait for earlier responses end with their connection, and cause no warning', async (t) => {
   const serve = t.mock.method(HttpService.prototype, 'serve');
   const warn = t.mock.method(process, 'emitWarning', () => {});
-  const { cache, clock, resources, silent } = await visit(4 * megabyte);
+  const { cache, clock, isEmpty, resources, silent } = await visit(4 * megabyte);
   let reads = 0;
   cache.onRead = () => void reads++;
   const { socket } = silent(get('large').repeat(60));
@@ -107,7 +112,7 @@ test('pipelined reads that wait for earlier responses end with their connection,
     return reads >= 16 && resources.responses.usedBytes > 0;
   });
   socket.destroy();
-  await until('everything is given back', () => resources.responses.usedBytes === 0);
+  await until('everything is given back', isEmpty);
   const results = Promise.all(serve.mock.calls.map(({ result }) => result));
   let hasEnded = false;
   void results.then(() => (hasEnded = true));
