@@ -140,8 +140,6 @@ export class HttpApi {
         if (heldMs > 0) this.#heldMs.set(socket, heldMs);
         if (unparsedBytes !== undefined && !unparsedBytes.includes('\n')) this.#socketsInRequestLine.add(socket);
         this.#nodeHttpSockets.add(socket);
-        // Each running request can listen for the end of the connection.
-        socket.setMaxListeners(socket.getMaxListeners() + maxConcurrentRequests);
         this.#server.emit('connection', socket);
         // TLS passes decrypted bytes even to a parser that has paused, which fails the connection. A `data` listener
         // makes `node:http` read through the stream instead, which buffers them.
@@ -264,8 +262,9 @@ export class HttpApi {
     };
     const heldMs = mayWrite ? this.#heldMs.get(socket) : 0;
     this.#heldMs.delete(socket);
+    const earlierResponses = connection.tail;
     const serveNow = (): Promise<void> =>
-      this.#service.serve(new NodeExchange(request, response, this.#resources, decideClose, heldMs));
+      this.#service.serve(new NodeExchange(request, response, this.#resources, decideClose, heldMs, earlierResponses));
     const serve = (): Promise<void> => {
       connection.activeCount++;
       if (connection.activeCount <= maxConcurrentRequests) return serveNow();
