@@ -54,8 +54,6 @@ interface Connection {
   pendingWrites: number;
   /** Settles when all requests so far have been answered. */
   tail: Promise<unknown>;
-  /** The number of unfinished requests that are running, or are waiting in `slotWaiters`. */
-  activeCount: number;
   /** Callbacks that start the requests in excess of `maxConcurrentRequests`, oldest first. */
   readonly slotWaiters: (() => void)[];
   /** The response to the most recent request. */
@@ -73,7 +71,6 @@ function newConnection(): Connection {
     pending: new Set(),
     pendingWrites: 0,
     tail: Promise.resolve(),
-    activeCount: 0,
     slotWaiters: [],
     newest: undefined,
     isClosing: false,
@@ -265,17 +262,15 @@ export class HttpApi {
     const earlierResponses = connection.tail;
     const serveNow = (): Promise<void> =>
       this.#service.serve(new NodeExchange(request, response, this.#resources, decideClose, heldMs, earlierResponses));
-    const serve = (): Promise<void> => {
-      connection.activeCount++;
-      if (connection.activeCount <= maxConcurrentRequests) return serveNow();
-      return new Promise<void>((resolve) => connection.slotWaiters.push(resolve)).then(serveNow);
-    };
+    // Assign slots on arrival. Otherwise later requests could take all of them, and wait forever for this response.
+    const hasSlot = connection.pending.size < maxConcurrentRequests;
+    const slot = hasSlot ? undefined : new Promise<void>((resolve) => connection.slotWaiters.push(resolve));
+    const serve = (): Promise<void> => (slot ? slot.then(serveNow) : serveNow());
     connection.pending.add(response);
     if (mayWrite) connection.pendingWrites++;
     response.once('close', () => {
       connection.pending.delete(response);
       if (mayWrite) connection.pendingWrites--;
-      connection.activeCount--;
       if (!socket.destroyed) connection.slotWaiters.shift()?.();
       if (connection.pending.size === 0) connection.sendFinalError?.();
     });
