@@ -21,16 +21,16 @@ export class ResponseReservation {
   /** The connection's part of the budget. Its other responses use the same share. */
   readonly #share: Share;
   readonly #slices: TimeSlices;
-  readonly #earlierResponses: Promise<unknown> | undefined;
+  readonly #afterEarlierResponses: (() => Promise<void>) | undefined;
   #reservedBytes = 0;
   /** Whether the read has started working in this turn. If so, it is not postponed when the time slice runs out. */
   #hasStartedThisTurn = false;
 
-  /** If the connection's reads overlap, `earlierResponses` resolves when those before this one have been created. */
-  constructor(share: Share, slices: TimeSlices, earlierResponses?: Promise<unknown>) {
+  /** If the connection's reads overlap, `afterEarlierResponses` resolves when this response is next, or on a disconnect. */
+  constructor(share: Share, slices: TimeSlices, afterEarlierResponses?: () => Promise<void>) {
     this.#share = share;
     this.#slices = slices;
-    this.#earlierResponses = earlierResponses;
+    this.#afterEarlierResponses = afterEarlierResponses;
   }
 
   get isHeld(): boolean {
@@ -116,8 +116,8 @@ export class ResponseReservation {
     if (bytes > this.#reservedBytes) {
       // Release first, because reads that hold memory while waiting for more could deadlock.
       this.release();
-      // Otherwise this response could take the memory that an earlier one needs, and neither could be sent.
-      if (this.#earlierResponses) await this.#earlierResponses;
+      // Only a response that can be sent may exceed the budget. A later one would block those before it.
+      if (this.#afterEarlierResponses) await this.#afterEarlierResponses();
       if (!this.tryReserve(bytes)) {
         if (!(await this.#share.wait(bytes))) throw disconnectedError();
         this.#reservedBytes = bytes;

@@ -106,7 +106,6 @@ export class NodeExchange implements HttpExchange {
   readonly #request: IncomingMessage;
   readonly #response: ServerResponse;
   readonly #resources: ClientResources;
-  readonly #earlierResponses: Promise<unknown> | undefined;
   readonly #decideClose: (hasCloseHeader: boolean, isDismissed: boolean) => boolean;
   readonly #absoluteTarget: ReturnType<typeof parseAbsoluteTarget>;
   #reservation: ResponseReservation | undefined;
@@ -122,9 +121,7 @@ export class NodeExchange implements HttpExchange {
     resources: ClientResources,
     decideClose: (hasCloseHeader: boolean, isDismissed: boolean) => boolean = () => false,
     heldMs = 0,
-    earlierResponses?: Promise<unknown>,
   ) {
-    this.#earlierResponses = earlierResponses;
     this.heldMs = heldMs;
     this.#request = request;
     this.#response = response;
@@ -184,12 +181,22 @@ export class NodeExchange implements HttpExchange {
       const reservation = new ResponseReservation(
         this.#resources.responseShareOf(this.#request.socket),
         this.#resources.slices,
-        this.#earlierResponses,
+        () => this.#afterEarlierResponses(),
       );
       this.#reservation = reservation;
       this.#response.once('close', () => reservation.release());
     }
     return this.#reservation;
+  }
+
+  /** Resolves when the connection has closed, or has sent all earlier responses and passed its socket to this one. */
+  async #afterEarlierResponses(): Promise<void> {
+    if (this.#response.socket) return;
+    const { promise, resolve } = Promise.withResolvers<unknown>();
+    this.#response.once('socket', resolve);
+    const stopListening = this.onClose(() => resolve(undefined), /* includesHalfClose */ false);
+    await promise;
+    stopListening();
   }
 
   readBody(maxBytes: number): Promise<Uint8Array> {

@@ -54,6 +54,8 @@ interface Connection {
   pendingWrites: number;
   /** Settles when all requests so far have been answered. */
   tail: Promise<unknown>;
+  /** The number of unfinished requests that are running, or are waiting in `slotWaiters`. */
+  activeCount: number;
   /** Callbacks that start the requests in excess of `maxConcurrentRequests`, oldest first. */
   readonly slotWaiters: (() => void)[];
   /** The response to the most recent request. */
@@ -71,6 +73,7 @@ function newConnection(): Connection {
     pending: new Set(),
     pendingWrites: 0,
     tail: Promise.resolve(),
+    activeCount: 0,
     slotWaiters: [],
     newest: undefined,
     isClosing: false,
@@ -137,6 +140,8 @@ export class HttpApi {
         if (heldMs > 0) this.#heldMs.set(socket, heldMs);
         if (unparsedBytes !== undefined && !unparsedBytes.includes('\n')) this.#socketsInRequestLine.add(socket);
         this.#nodeHttpSockets.add(socket);
+        // Each running request can listen for the end of the connection.
+        socket.setMaxListeners(socket.getMaxListeners() + maxConcurrentRequests);
         this.#server.emit('connection', socket);
         // TLS passes decrypted bytes even to a parser that has paused, which fails the connection. A `data` listener
         // makes `node:http` read through the stream instead, which buffers them.
@@ -259,18 +264,19 @@ export class HttpApi {
     };
     const heldMs = mayWrite ? this.#heldMs.get(socket) : 0;
     this.#heldMs.delete(socket);
-    const earlierResponses = connection.tail;
     const serveNow = (): Promise<void> =>
-      this.#service.serve(new NodeExchange(request, response, this.#resources, decideClose, heldMs, earlierResponses));
-    // Assign slots on arrival. Otherwise later requests could take all of them, and wait forever for this response.
-    const hasSlot = connection.pending.size < maxConcurrentRequests;
-    const slot = hasSlot ? undefined : new Promise<void>((resolve) => connection.slotWaiters.push(resolve));
-    const serve = (): Promise<void> => (slot ? slot.then(serveNow) : serveNow());
+      this.#service.serve(new NodeExchange(request, response, this.#resources, decideClose, heldMs));
+    const serve = (): Promise<void> => {
+      connection.activeCount++;
+      if (connection.activeCount <= maxConcurrentRequests) return serveNow();
+      return new Promise<void>((resolve) => connection.slotWaiters.push(resolve)).then(serveNow);
+    };
     connection.pending.add(response);
     if (mayWrite) connection.pendingWrites++;
     response.once('close', () => {
       connection.pending.delete(response);
       if (mayWrite) connection.pendingWrites--;
+      connection.activeCount--;
       if (!socket.destroyed) connection.slotWaiters.shift()?.();
       if (connection.pending.size === 0) connection.sendFinalError?.();
     });

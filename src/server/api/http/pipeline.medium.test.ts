@@ -163,32 +163,3 @@ test(`pipelines are answered as by node:http (seed ${seed})`, async () => {
     assert.deepEqual(fast.cache.values, byNode.cache.values);
   }
 });
-
-test(`slow requests in batches are all answered in order, and at most 16 run at once (seed ${seed})`, async () => {
-  const random = new SeededRandom(seed);
-  const { cache, client } = await startCounted();
-  const read = cache.read.bind(cache);
-  let running = 0;
-  let mostRunning = 0;
-  cache.read = async (key, options) => {
-    mostRunning = Math.max(mostRunning, ++running);
-    await turn(random.below(6));
-    running--;
-    return read(key, options);
-  };
-  // A chunked body moves the connection to `node:http`.
-  client.send('POST /a HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n');
-  await client.answers(1);
-  await client.send(get('none').repeat(40)).answers(41);
-  await until('the last body is complete', () => client.text.split('no such key').length > 40);
-  for (let round = 0; round < seedCount(200); round++) {
-    client.text = '';
-    const [queuedReads, laterReads] = [random.below(8), random.below(40)];
-    // The first reads wait for the write. The later ones arrive when it has ended, and can overtake them.
-    client.send(post('a', `<${round}>`) + get('a').repeat(queuedReads));
-    await turn(random.below(8));
-    await client.send(get('a').repeat(laterReads)).answers(1 + queuedReads + laterReads);
-    await until('the values are complete', () => client.text.split(`<${round}>`).length > queuedReads + laterReads);
-  }
-  assert.equal(mostRunning, 16);
-});

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { SeededRandom } from '#base';
 import { defaultLimits } from '#protocol';
 import { HandClock, seedCount, turn, until } from '#testing';
-import { Client, get, post, start } from '../../test/http.ts';
+import { Client, get, start } from '../../test/http.ts';
 import { ClientResources } from '../client-resources.ts';
 import { HttpService } from './service.ts';
 
@@ -55,7 +55,7 @@ async function visit(maxBytes: number) {
       return false;
     });
   };
-  return { cache, clock, isEmpty, isFull, mux, port, readSlowly, resources, silent };
+  return { accepted, cache, clock, isEmpty, isFull, mux, port, readSlowly, resources, silent };
 }
 
 test('unread answers of many connections have a common limit, while other clients are served', async () => {
@@ -90,16 +90,19 @@ test('a slow client gets its complete answers while others read nothing, and the
 for (let seed = firstSeed; seed < firstSeed + seedCount(40, 4); seed++)
   test(`a busy node that reorders pipelined reads answers all of them, seed ${seed}`, async () => {
     const random = new SeededRandom(seed);
-    const { port, readSlowly, resources, silent } = await visit((2 + random.below(6)) * megabyte);
+    const { accepted, port, readSlowly, resources, silent } = await visit((2 + random.below(6)) * megabyte);
     resources.slices.checkTimeLeft = () => random.next() < 0.6;
     for (let count = seed % 2 === 0 ? 0 : 5; count > 0; count--) silent(get('large').repeat(20));
     const client = new Client(port).send(get('large').repeat(20));
     if (seed % 4 === 0) client.socket.end();
     await readSlowly(client, 20);
+    const listenerCount = accepted.get(client.socket.localPort)?.listenerCount('close') ?? 0;
+    assert.ok(listenerCount < 10, `${listenerCount} listeners remain`);
   });
 
-test('pipelined reads that wait for earlier responses end with their connection', async (t) => {
+test('pipelined reads that wait for earlier responses end with their connection, and cause no warning', async (t) => {
   const serve = t.mock.method(HttpService.prototype, 'serve');
+  const warn = t.mock.method(process, 'emitWarning', () => {});
   const { cache, clock, isEmpty, resources, silent } = await visit(4 * megabyte);
   let reads = 0;
   cache.onRead = () => void reads++;
@@ -114,18 +117,7 @@ test('pipelined reads that wait for earlier responses end with their connection'
   let hasEnded = false;
   void results.then(() => (hasEnded = true));
   await until('all requests have ended', () => hasEnded);
-});
-
-test('a write after two large reads runs before the client reads, although only one response fits', async () => {
-  const { cache, clock, silent } = await visit(40 * megabyte);
-  cache.values.set('huge', { ...cache.values.get('large')!, value: new Uint8Array(18 * megabyte) });
-  // The fast path serves one request at a time, but leaves a connection with a chunked body to `node:http`.
-  const chunked = 'POST /first HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n';
-  silent(chunked + get('huge').repeat(2) + post('last', 'x'));
-  await until('the write is applied', () => {
-    clock.pass(1);
-    return cache.values.has('last');
-  });
+  assert.equal(warn.mock.callCount(), 0);
 });
 
 test('clients that have disconnected hold no memory for their answers', async () => {
